@@ -32,7 +32,12 @@ func (r *reclaimer) compressSome(planned []int, segs []*segment, d time.Duration
 			break
 		}
 		s.plainUntil = l.o.ColdBefore() + compressRetryMs
-		switch err := r.compress(s); {
+		err := r.compress(s)
+		s.lackedWith = 0
+		if NoSpace(err) {
+			s.lackedWith = l.availableBytes() + 1
+		}
+		switch {
 		case disk.Failed(err) || r.stopErr() != nil:
 			return errors.Join(err, r.stopErr())
 		case err == nil && s.removed.Load():
@@ -65,6 +70,17 @@ func (l *Log) worthCompressing(s *format.Segment, beforeMs uint64) bool {
 // compressible reports whether a sealed segment is to be compressed once it is old enough.
 func (l *Log) compressible(s *segment, beforeMs uint64) bool {
 	return l.worthCompressing(s.Segment, math.MaxUint64) && s.plainUntil <= beforeMs && s.damage.Load() == nil
+}
+
+// mayFitNow reports whether compressing s has found no space, and there is more now.
+func (l *Log) mayFitNow(s *segment) bool {
+	return s.lackedWith > 0 && s.damage.Load() == nil && l.availableBytes() > s.lackedWith+zeroChunkBytes
+}
+
+// availableBytes is the free space with the reserve.
+func (l *Log) availableBytes() int64 {
+	free, _ := l.fs.Space(l.dir)
+	return int64(min(free, math.MaxInt64/2)) + l.reserve.size()
 }
 
 func (l *Log) dueForCompression(s *segment, beforeMs uint64) bool {

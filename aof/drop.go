@@ -13,7 +13,7 @@ import (
 // is kept because Raft asks for its term.) If there is only one checkpoint, DropBefore trusts the caller to rely on it;
 // Reclaim does not. FirstIndex and Stream report what is left. It blocks, and may be called from any goroutine.
 //
-// Files are removed oldest first, after their sidecars, so a crash just leaves a log that starts a little earlier. A
+// Files are removed oldest first, so a crash just leaves a log that starts a little earlier. A
 // reader in a removed segment retries its lookup. The bytes it holds stay valid, because images are reference-counted
 // and an open file survives being unlinked.
 func (l *Log) DropBefore(index uint64) error {
@@ -69,9 +69,14 @@ func (l *Log) removeSegments(gone []*segment) error {
 		return nil
 	}
 	defer l.o.Slow.Begin(slow.Delete).End()
-	n, err := l.files.remove(l.unremoved...)
-	l.unremoved = slices.Delete(l.unremoved, 0, n)
-	return err
+	for ; len(l.unremoved) > 0; l.unremoved = l.unremoved[1:] {
+		s := l.unremoved[0]
+		if err := l.files.remove(s, s.Last < l.markers.begin.get()); err != nil {
+			return err
+		}
+	}
+	l.unremoved = nil
+	return nil
 }
 
 // retryRemovals removes what an error has left.

@@ -285,10 +285,10 @@ func (r *reclaimer) survey(live Liveness, o *ReclaimOptions, done *Reclaimed) ([
 			Cold: s.Cold(), Compressible: o.CompressAfter > 0 && l.compressible(s, beforeMs),
 			CompressIn: between(beforeMs, s.MaxTime+1),
 			Covered:    s.Last < limit && !o.Dry, Removable: s.Last < r.keepFrom, Unreadable: s.unreadable(),
-			Grows: s.wouldGrow(w.alive),
+			Grows: s.wouldGrow(&w),
 		}
 		// Earlier releases have left such segments uncompressed, and may have filled the disk with them.
-		if o.state.Space != plan.Ample && l.mayHaveGrown(s) && l.compressible(s, beforeMs) {
+		if o.state.Space != plan.Ample && l.mayHaveGrown(s) && (l.compressible(s, beforeMs) || l.mayFitNow(s)) {
 			k.Compressible, k.CompressIn = true, min(k.CompressIn, 0)
 		}
 		l.mu.Lock()

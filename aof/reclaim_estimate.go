@@ -46,6 +46,7 @@ type liveEstimate struct {
 	share    float64 // how much of mixed is alive; by the number of records, until a sample corrects it
 	least    uint64  // bytes of mixed that are alive whatever a sample says
 	alive    uint64  // records
+	counted  float64 // live bytes by the number of records alone, which no sample changes
 	sections float64 // that hold them, about
 	partly   map[record.Stream]bool
 }
@@ -58,6 +59,7 @@ func countLive(runs []*format.StreamRun, live Liveness) (w liveEstimate) {
 		share := float64(n) / float64(r.Messages)
 		w.all += r.Bytes
 		w.alive += n
+		w.counted += share * float64(r.Bytes)
 		w.sections = w.sections + share*float64(r.Count)
 		if n == r.Messages {
 			w.whole += r.Bytes

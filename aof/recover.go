@@ -360,7 +360,7 @@ func (r *recovery) truncateTail() error {
 	}
 	for _, s := range r.files.Superseded {
 		l.o.Logger.Info("removed a segment that was replaced by a rewrite", "segment", s.Path())
-		if _, err := l.files.remove(&segment{Segment: s}); err != nil {
+		if err := l.files.remove(&segment{Segment: s}, false); err != nil {
 			return err
 		}
 	}

@@ -71,14 +71,20 @@ func (r *refiller) run(l *Log, checkpoint func() error) error {
 		}
 	}
 	var side *format.Sidecar
-	err := l.WithReserve(func() (err error) {
-		r.rewriter = newRewriter(l, slow.CatchUp, r.old)
-		r.compressed = r.old.Cold()
-		if side, err = r.writeFiles(r.copyAll); err != nil {
-			r.discard(side)
-		}
-		return err
-	})
+	write := func(cold bool) error {
+		return l.WithReserve(func() (err error) {
+			r.rewriter = newRewriter(l, slow.CatchUp, r.old)
+			r.compressed = cold
+			if side, err = r.writeFiles(r.copyAll); err != nil {
+				r.discard(side)
+			}
+			return err
+		})
+	}
+	err := write(r.old.Cold())
+	if errors.Is(err, errGrows) {
+		err = write(true)
+	}
 	if err != nil {
 		return err
 	}
@@ -121,7 +127,7 @@ func (r *refiller) leaveRest() {
 func (r *refiller) copyAll() error {
 	r.out.Extent.Last = r.old.Last
 	for next := r.old.First; next <= r.old.Last; {
-		if r.old.absent() && r.out.Extent.End >= r.l.o.SegmentBytes {
+		if r.full() {
 			r.out.Extent.Last = next - 1
 			break
 		}
@@ -134,9 +140,26 @@ func (r *refiller) copyAll() error {
 			return err
 		}
 		next, r.reduced = x.Last+1, r.reduced || x.Reduced
+		// The source has compacted compressed batches, and what is left of them is many times their size.
+		if !r.compressed && r.reduced && r.l.o.CompressedBatches() && r.out.Extent.End >= r.plainBytesMax() {
+			return errGrows
+		}
 	}
 	r.whole = !r.reduced
 	return nil
+}
+
+// plainBytesMax is the size from which a rewritten file is made a cold one instead.
+func (r *refiller) plainBytesMax() int64 { return max(r.old.Size, r.l.o.SegmentBytes) }
+
+// full reports whether a placeholder is to take the remaining indexes. That gives up what sound frames the old file has
+// there, so unless it is absent, the new one goes on for as long as the format allows.
+func (r *refiller) full() bool {
+	end := r.out.Extent.End
+	if r.old.absent() {
+		return end >= r.l.o.SegmentBytes
+	}
+	return r.reduced && end >= max(r.old.Size, SegmentBytesMax-excerptBytes-record.FrameBytesMax)
 }
 
 // fetch returns an excerpt that begins at from. It prefers frames as they were written, while that can still give an

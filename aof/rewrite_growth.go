@@ -7,7 +7,6 @@ import (
 	"syscall"
 
 	"ayder/aof/internal/format"
-	"ayder/aof/internal/plan"
 	"ayder/internal/record"
 )
 
@@ -19,8 +18,10 @@ import (
 // follower or a restore, needs no more space than for any other. If even those take more of the disk, the segment stays
 // as it is, unless its dead data must go.
 
-// sidecarEntryBytes is the least that a section of a plain segment takes in its sidecar.
-const sidecarEntryBytes = 16
+const (
+	sidecarEntryBytes = 16 // the least that a section of a plain segment takes in its sidecar
+	retryDivisor      = 8  // a segment that would grow is tried again when 1/n of its live bytes have died
+)
 
 var errGrows = errors.New("the rewritten segment would be larger than the old one")
 
@@ -71,34 +72,47 @@ func (d *Reclaimed) noteRewrite(w *rewriter) {
 }
 
 // rewriteGrowing rewrites a segment that has outgrown a single file of its size.
-func (r *reclaimer) rewriteGrowing(s *segment, mode rewriteMode, live Liveness, done *Reclaimed) error {
+func (r *reclaimer) rewriteGrowing(s *segment, mode rewriteMode, live Liveness, done *Reclaimed) (err error) {
 	l := r.l
-	mode.cold = s.Cold() || l.o.CompressedBatches() || l.o.ColdBefore() != 0
-	if !mode.cold && !mode.forced {
-		return r.leaveAsItIs(s, live)
-	}
-	counted := !s.Rewritten()
-	if counted { // Only a rewritten segment's header tells a start that the files of an unfinished split are leftovers.
-		w, err := r.rewriteOnce([]*segment{s}, rewriteMode{cold: s.Cold(), growth: keepSections}, live, done)
-		if err != nil || !w.installed {
+	mode.cold, mode.growth = s.Cold() || l.o.CompressedBatches() || l.o.ColdBefore() != 0, splitFiles
+	// Only a rewritten segment's header tells a start that the files of an unfinished split are leftovers.
+	trimmed := !s.Rewritten()
+	if trimmed {
+		if s, err = r.dropDeadSections(s, live, done); s == nil {
 			return err
 		}
-		done.noteRewrite(w)
-		s = w.out
 	}
-	mode.growth = splitFiles
-	w, err := r.rewriteOnce([]*segment{s}, mode, live, done)
-	switch {
-	case w.installed && counted:
-		done.Files += len(w.growth.earlier)
-	case w.installed:
-		done.noteRewrite(w)
-	case errors.Is(err, errGrows) && !mode.forced:
-		return r.leaveAsItIs(s, live)
-	case err == nil && mode.forced:
-		return ErrDamaged // as eraseFrom concludes of a segment that is still there
+	if mode.cold || mode.forced {
+		w, err := r.rewriteOnce([]*segment{s}, mode, live, done)
+		switch {
+		case w.installed && trimmed:
+			done.Files += len(w.growth.earlier)
+		case w.installed:
+			done.noteRewrite(w)
+		case err == nil && mode.forced:
+			return ErrDamaged // as eraseFrom concludes of a segment that is still there
+		}
+		if mode.forced || !errors.Is(err, errGrows) {
+			return err
+		}
 	}
-	return err
+	if !trimmed {
+		if s, err = r.dropDeadSections(s, live, done); s == nil {
+			return err
+		}
+	}
+	return r.leaveAsItIs(s, live)
+}
+
+// dropDeadSections frees what can go without splitting a section. It returns the new segment, or nil after an error or
+// if s cannot be rewritten.
+func (r *reclaimer) dropDeadSections(s *segment, live Liveness, done *Reclaimed) (*segment, error) {
+	w, err := r.rewriteOnce([]*segment{s}, rewriteMode{cold: s.Cold(), growth: keepSections}, live, done)
+	if err != nil || !w.installed {
+		return nil, err
+	}
+	done.noteRewrite(w)
+	return w.out, nil
 }
 
 // leaveAsItIs keeps the planner from a segment until considerably more of it has died.
@@ -107,15 +121,15 @@ func (r *reclaimer) leaveAsItIs(s *segment, live Liveness) error {
 	if err != nil {
 		return err
 	}
-	s.aliveWhenGrown = countLive(runs, live).alive
-	r.l.o.Logger.Info("a segment keeps its dead messages, because it would take more space without them",
+	s.liveWhenGrown = countLive(runs, live).counted
+	r.l.o.Logger.Info("a segment keeps some dead messages, because it would take more space without them",
 		"segment", s.Path())
 	return nil
 }
 
-// wouldGrow reports whether a segment with so many live records is to be left as it is.
-func (s *segment) wouldGrow(alive uint64) bool {
-	return s.aliveWhenGrown > 0 && alive*plan.DeadDivisor > s.aliveWhenGrown*(plan.DeadDivisor-1)
+// wouldGrow reports whether leaveAsItIs still holds.
+func (s *segment) wouldGrow(w *liveEstimate) bool {
+	return s.liveWhenGrown > 0 && w.counted > s.liveWhenGrown-s.liveWhenGrown/retryDivisor
 }
 
 // allowFor precedes the frames of each old segment.

@@ -31,6 +31,8 @@ type segment struct {
 	unwritten int64
 
 	plainUntil uint64 // it is not compressed until Options.ColdBefore reaches this; under reclaimer.mu
+	// lackedWith is the space that there was when compressing it found too little; 0: it has not. Under reclaimer.mu.
+	lackedWith int64
 
 	damage         atomic.Pointer[Damage]      // the first that was met; nil: none is known
 	placeholder    bool                        // Open could not read it (placeholder.go); constant
@@ -41,7 +43,7 @@ type segment struct {
 	refillAttempts int                         // to refill it; Refill's own
 	sample         sample                      // of its records; Reclaim's and RollIntoReserve's own
 	malformed      bool                        // could not be rewritten although its checksums hold; under reclaimer.mu
-	aliveWhenGrown uint64                      // records, when a rewrite would have grown it; under reclaimer.mu
+	liveWhenGrown  float64                     // see leaveAsItIs; under reclaimer.mu
 	forecast       forecast                    // under reclaimer.mu
 
 	// lost is nil unless this is the placeholder of a lost front, which held nothing alive but these offsets. Constant.

@@ -113,35 +113,30 @@ func (sf *segmentFiles) readAt(job *pacing.Job, s *segment, p []byte, off int64)
 	return disk.ReadTolerantly(sf.pacedStripes.plain(s, job.Reading(f)), p, off)
 }
 
-// remove durably removes segments in the order given, and returns how many are gone. A crash may keep any of several
-// unsynced removals, so each is synced: a start would take a gap, or a sidecar without its segment, for damage.
-func (sf *segmentFiles) remove(segs ...*segment) (gone int, err error) {
-	if len(segs) == 0 {
-		return 0, nil
-	}
-	for _, s := range segs {
-		if err := sf.removeIfThere(format.SidecarPath(sf.dir, s.First)); err != nil {
-			return 0, err
+// remove closes and durably removes a segment. A crash may keep any of several unsynced removals, so each is synced.
+//
+// The sidecar goes first, or a start would take the segment for lost. But one that lies before the marker begin goes
+// last: a start removes such a sidecar, whereas it would read a segment without one, and might find it damaged.
+func (sf *segmentFiles) remove(s *segment, beforeBegin bool) error {
+	if f := s.file; f != nil {
+		s.file = nil
+		if err := f.Close(); err != nil {
+			return err
 		}
 	}
-	if err := sf.fs.SyncDir(sf.dir); err != nil {
-		return 0, err
+	paths := []string{format.SidecarPath(sf.dir, s.First), s.Path()}
+	if beforeBegin {
+		slices.Reverse(paths)
 	}
-	for i, s := range segs {
-		if f := s.file; f != nil {
-			s.file = nil
-			if err := f.Close(); err != nil {
-				return i, err
-			}
-		}
-		if err := sf.removeIfThere(s.Path()); err != nil { // its absence may be the damage
-			return i, err
+	for _, path := range paths {
+		if err := sf.removeIfThere(path); err != nil { // its absence may be the damage
+			return err
 		}
 		if err := sf.fs.SyncDir(sf.dir); err != nil {
-			return i, err
+			return err
 		}
 	}
-	return len(segs), nil
+	return nil
 }
 
 func (sf *segmentFiles) removeIfThere(path string) error {

@@ -30,6 +30,7 @@ func allAlive(totals []format.Total) summaryEstimates {
 	members := make([]liveEstimate, len(totals))
 	for i, t := range totals {
 		members[i] = liveEstimate{all: t.Bytes, whole: t.Bytes, alive: t.Messages, sections: float64(t.Sections)}
+		members[i].counted = float64(t.Bytes)
 	}
 	return summaryEstimates{members: members}
 }

@@ -201,7 +201,7 @@ func (c *truncation) writeToDisk() error {
 // removeFiles is step 1.
 func (c *truncation) removeFiles() error {
 	for _, s := range slices.Backward(c.removed) {
-		if _, err := c.l.files.remove(s); err != nil {
+		if err := c.l.files.remove(s, false); err != nil {
 			return err
 		}
 	}

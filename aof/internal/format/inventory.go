@@ -67,13 +67,23 @@ func ReadInventory(fsys disk.FS, dir string, bad func(error) error) (*Inventory,
 }
 
 func (v *Inventory) findOrphans(fsys disk.FS, dir string, sorted []string) {
+	begin := uint64(0)
+	for _, name := range sorted {
+		if index, ok := ParseMarkerName(name, BeginMarker); ok && name == MarkerPath("", BeginMarker, index, v.Id) {
+			begin = index
+		}
+	}
 	for _, name := range sorted {
 		first, ok := ParseSidecarName(name)
 		if _, there := slices.BinarySearch(sorted, SegmentPath("", first)); !ok || there {
 			continue
 		}
 		h, _, err := ReadSidecarHead(fsys, filepath.Join(dir, name))
-		if err == nil && h.First == first && h.Log == cmp.Or(v.Id, h.Log) {
+		switch {
+		case err != nil || h.First != first || h.Log != cmp.Or(v.Id, h.Log):
+		case h.Last < begin: // a crash has interrupted its segment's removal
+			v.Leftovers = append(v.Leftovers, filepath.Join(dir, name))
+		default:
 			v.Orphans = append(v.Orphans, h)
 		}
 	}
