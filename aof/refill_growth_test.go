@@ -9,6 +9,7 @@ import (
 
 // The other replica has compacted the segment's compressed batches, and keeps the rest in several cold files.
 func TestARefillOfCompactedBatchesTakesNoMoreSpace(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	for name, damage := range map[string]func(r *rig){
 		"a missing file": func(r *rig) { r.fs.Delete(r.segment(1)) },

@@ -192,26 +192,53 @@ func TestPowerLossWhileASegmentIsSplit(t *testing.T) {
 	}
 }
 
-// Earlier releases left the rest of compressed batches uncompressed, however much space that took.
-func TestADiskFullOfGrownSegmentsRecovers(t *testing.T) {
-	testkit.Slow(t)
-	t.Parallel()
+// fullOfGrownSegments is a log as earlier releases left it, with the rest of compressed batches uncompressed, and a
+// function that makes a pass of today's.
+func fullOfGrownSegments(t *testing.T, withReserve bool) (r *rig, pass func() aof.Reclaimed) {
 	upgraded := false
-	r := newRig(t, withCompressedBatches, roomySegments, func(o *aof.Options) {
+	r = newRig(t, withCompressedBatches, roomySegments, func(o *aof.Options) {
 		o.CompressedBatches = func() bool { return upgraded }
 	})
 	r.batches(1, 600, spaces)
 	mustEqual(t, len(r.erase(scattered)), 0)
 	mustEqual(t, r.coldBytes(), 0)
 	r.log.Step()
+	if !withReserve {
+		r.fs.Delete(rigDir + "/log.reserve")
+	}
 	r.fs.SetSpace(0)
 	r.fill(r.log.Segments()+1, 8000)
 	mustBe(t, r.loops[0].w.Admit(), aof.ErrNoSpace)
-
 	upgraded = true
-	_, err := r.log.Reclaim(floors{}.live(), aof.ReclaimOptions{CompressFor: 1 << 62})
-	testkit.Must(t, err)
-	r.log.Step()
+	return r, func() aof.Reclaimed {
+		done, err := r.log.Reclaim(floors{}.live(), aof.ReclaimOptions{CompressFor: 1 << 62})
+		testkit.Must(t, err)
+		r.log.Step()
+		return done
+	}
+}
+
+func TestADiskFullOfGrownSegmentsRecovers(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	r, pass := fullOfGrownSegments(t, true)
+	pass()
+	mustBe(t, r.loops[0].w.Admit(), nil)
+}
+
+// Without Options.ColdBefore, the time for another attempt must come all the same.
+func TestAGrownSegmentIsCompressedOnceItsCopyFits(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	r, pass := fullOfGrownSegments(t, false)
+	mustEqual(t, aof.NoSpace(pass().NotCompressed), true)
+	for range r.log.Segments() { // a full disk has a pass every second
+		pass()
+	}
+	r.fs.SetSpace(2 * r.o.SegmentBytes)
+	for range r.log.Segments() {
+		pass()
+	}
 	mustBe(t, r.loops[0].w.Admit(), nil)
 }
 
