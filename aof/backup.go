@@ -116,6 +116,19 @@ func (l *Log) SegmentPieceBytes() (total int64) {
 	return total
 }
 
+// GrownPieces lists the cold segments that may be larger as pieces than those from which they were rewritten. Only
+// Name, ID and Size are set, and Size is what a piece takes beyond its file. It does not look at the disk.
+func (l *Log) GrownPieces() (pieces []Piece) {
+	l.mu.Lock()
+	segs := slices.DeleteFunc(slices.Clone(l.segs), func(s *segment) bool { return !s.Cold() || !l.mayHaveGrown(s) })
+	l.mu.Unlock()
+	for _, s := range segs {
+		name := format.SegmentPath("", s.First)
+		pieces = append(pieces, Piece{Name: name, ID: format.SeedID(s.Seed), Size: max(s.End-s.Stored, 0)})
+	}
+	return pieces
+}
+
 // consistentWith reports whether the segments and these checkpoints are consistent, rather than from different moments.
 func (c *Contents) consistentWith(checkpoints []Piece) bool {
 	newest := uint64(0)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"path/filepath"
 
 	"ayder/aof/internal/disk"
@@ -33,6 +34,7 @@ type refiller struct {
 	old     *segment
 	sources []Source
 	reduced bool
+	missing bool // the old segment has no file
 }
 
 // Refill replaces the segment that starts at index first, if it is still damaged. If the sources have reclaimed space
@@ -64,6 +66,8 @@ func (l *Log) refill(s *segment, others []Source, checkpoint func() error) (rest
 
 func (r *refiller) run(l *Log, checkpoint func() error) error {
 	r.reduced = r.old.Rewritten() && !r.old.placeholder
+	_, err := l.fs.Stat(r.old.Path())
+	r.missing = errors.Is(err, fs.ErrNotExist)
 	r.old.refillAttempts++
 	if r.old.missingIndex != 0 { // asking is cheaper than copying up to there again
 		if _, err := r.fetch(r.old.missingIndex); err != nil {
@@ -81,7 +85,7 @@ func (r *refiller) run(l *Log, checkpoint func() error) error {
 			return err
 		})
 	}
-	err := write(r.old.Cold())
+	err = write(r.old.Cold())
 	if errors.Is(err, errGrows) {
 		err = write(true)
 	}
@@ -153,11 +157,14 @@ func (r *refiller) copyAll() error {
 func (r *refiller) plainBytesMax() int64 { return max(r.old.Size, r.l.o.SegmentBytes) }
 
 // full reports whether a placeholder is to take the remaining indexes. That gives up what sound frames the old file has
-// there, so unless it is absent, the new one goes on for as long as the format allows.
+// there, so if there is such a file, the new one goes on for as long as the format allows.
 func (r *refiller) full() bool {
 	end := r.out.Extent.End
 	if r.old.absent() {
 		return end >= r.l.o.SegmentBytes
+	}
+	if r.missing {
+		return r.reduced && end >= r.plainBytesMax()
 	}
 	return r.reduced && end >= max(r.old.Size, SegmentBytesMax-excerptBytes-record.FrameBytesMax)
 }

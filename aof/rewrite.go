@@ -110,6 +110,9 @@ func (w *rewriter) rewrite(live Liveness) error {
 	if err == nil {
 		err = w.checkSpace(w.out.FileBytes() + int64(len(side.Data)))
 	}
+	if err == nil && w.growth.rule == keepSections && first.Rewritten() && w.out.End == first.End {
+		err = errNothingDead // a new file would only have backups copy it again
+	}
 	if err == nil {
 		err = w.install(side)
 	}

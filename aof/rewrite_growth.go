@@ -23,7 +23,10 @@ const (
 	retryDivisor      = 8  // a segment that would grow is tried again when 1/n of its live bytes have died
 )
 
-var errGrows = errors.New("the rewritten segment would be larger than the old one")
+var (
+	errGrows       = errors.New("the rewritten segment would be larger than the old one")
+	errNothingDead = errors.New("no section of the segment is all dead")
+)
 
 // growthRule says what a rewrite does about growing.
 type growthRule uint8
@@ -104,10 +107,13 @@ func (r *reclaimer) rewriteGrowing(s *segment, mode rewriteMode, live Liveness, 
 	return r.leaveAsItIs(s, live)
 }
 
-// dropDeadSections frees what can go without splitting a section. It returns the new segment, or nil after an error or
-// if s cannot be rewritten.
+// dropDeadSections frees what can go without splitting a section. It returns what is then the segment, or nil after an
+// error or if s cannot be rewritten.
 func (r *reclaimer) dropDeadSections(s *segment, live Liveness, done *Reclaimed) (*segment, error) {
 	w, err := r.rewriteOnce([]*segment{s}, rewriteMode{cold: s.Cold(), growth: keepSections}, live, done)
+	if errors.Is(err, errNothingDead) {
+		return s, nil
+	}
 	if err != nil || !w.installed {
 		return nil, err
 	}

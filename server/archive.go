@@ -196,6 +196,8 @@ func (a archived) Damaged() []uint64 { return a.log.Damaged() }
 
 func (a archived) SegmentBytes() int64 { return a.log.SegmentPieceBytes() }
 
+func (a archived) GrownPieces() []aof.Piece { return a.log.GrownPieces() }
+
 func (a archived) FreeBytes() (int64, bool) {
 	free, size := a.o.FS.Space(a.o.Config.DataDir)
 	return int64(min(free, math.MaxInt64/2)) + a.log.FreeingBytes(), size > 0

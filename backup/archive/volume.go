@@ -1,6 +1,10 @@
 package archive
 
-import "fmt"
+import (
+	"fmt"
+
+	"ayder/aof"
+)
 
 // A restore writes all segments of the newest state, also those that the log has deleted or shrunk since the last
 // point. What the log still has takes no more room in a restore than it does now. So the restore fits the log's own
@@ -10,6 +14,8 @@ import "fmt"
 type Volume interface {
 	// SegmentBytes is the size of all segments that Log.Contents would list. It costs next to nothing.
 	SegmentBytes() int64
+	// GrownPieces is aof.Log.GrownPieces.
+	GrownPieces() []aof.Piece
 	// FreeBytes is the space that the log could still take.
 	FreeBytes() (free int64, known bool)
 }
@@ -22,7 +28,7 @@ func (w *Writer) surplus() (bytes, free int64) {
 	if w.o.Volume == nil || len(s.Files) == 0 {
 		return 0, 0
 	}
-	bytes = s.segmentBytes - w.o.Volume.SegmentBytes()
+	bytes = s.segmentBytes - w.o.Volume.SegmentBytes() + w.grownBytes()
 	if bytes <= s.checkpointBytes || bytes <= s.checkpointBytes+listBytes(s.Files) {
 		return 0, 0
 	}
@@ -31,6 +37,25 @@ func (w *Writer) surplus() (bytes, free int64) {
 		return 0, 0
 	}
 	return bytes, free
+}
+
+// grownBytes is by how much compacting compressed batches may have enlarged the log since the last point. That takes no
+// space, and must not make up for what the log has deleted.
+func (w *Writer) grownBytes() (bytes int64) {
+	grown := w.o.Volume.GrownPieces()
+	if len(grown) == 0 {
+		return 0
+	}
+	listed := map[string]bool{}
+	for i := range w.newest.Files {
+		listed[keyOf(&w.newest.Files[i].Piece)] = true
+	}
+	for _, p := range grown {
+		if !listed[keyOf(&p)] {
+			bytes += p.Size
+		}
+	}
+	return bytes
 }
 
 // outgrowsVolume reports that a point is due because of the surplus. The other half of the free space is for what the
