@@ -125,7 +125,7 @@ func (n *node) cutInstall() {
 		n.suffer("reset", func(n *node, _ time.Duration) { sim.Net.Reset(n.name) }, 0)
 		time.Sleep(50 * ms)
 	}
-	if !oneIn(6) && n.awaitState(2*lateBy, n.has(dir, ".idx")) {
+	if !oneIn(6) && n.awaitState(2*lateBy, n.has(dir, ".aof")) {
 		n.crashNow()
 	}
 	if oneIn(2) {
@@ -279,7 +279,8 @@ func (w *world) awaitBusy(prefix string, limit time.Duration) *sim.Process {
 func evictSessions(n *node, _ time.Duration) {
 	s := n.site
 	s.calmly(func() {
-		s.awaitReady()
+		s.limitSessions(true)
+		defer s.limitSessions(false)
 		s.awaitProgressOf("produce", "background")
 		p := s.awaitBusy("background", faultMax)
 		if p == nil {
@@ -295,6 +296,15 @@ func evictSessions(n *node, _ time.Duration) {
 		s.openSessions(2 * fewSessionBytes / sessionBytes)
 		time.Sleep(2 * lateBy)
 	})
+}
+
+// limitSessions starts all nodes again. With the small table for longer, the load alone might evict sessions.
+func (s *site) limitSessions(few bool) {
+	s.fewSessions = few
+	for _, m := range s.members {
+		m.crash(false, 0)
+	}
+	s.awaitReady()
 }
 
 // sessionBytes is what the manual says that a session takes.

@@ -51,7 +51,7 @@ func (s *site) checkNoEvictions() error {
 		if !n.serving() {
 			return fmt.Errorf("%s does not serve", n.name)
 		}
-		if stats := n.server.Broker().Engine().Sessions(); stats.Evicted > 0 {
+		if stats := n.server.Broker().Engine().Sessions(); stats.Evicted > 0 && !s.had("evicted-sessions") {
 			s.found("%s evicts the sessions of a fleet that should fit: %+v", n.name, stats)
 		}
 	}

@@ -57,7 +57,6 @@ func TestRandom(t *testing.T) {
 	s.fleetLimits = drill == nil && fitsFleetLimits(names, chosen)
 	for _, f := range slices.Concat(kinds, drill) {
 		names = append(names, f.needs)
-		s.fewSessions = s.fewSessions || f.name == "evicted-sessions"
 		if f.traits&bulky != 0 {
 			s.tiny, s.small = true, true
 		}
@@ -376,11 +375,21 @@ func (w *world) noteFiles() {
 	}
 }
 
+// rush ends the programs' rests, unless the run has no rushes.
+func (w *world) rush() {
+	for began := w.pace.rushOneIn == 0; !began; {
+		began = w.mayRush()
+	}
+}
+
 func (w *world) awaitProgress() { w.awaitProgressOf(workloadNames()...) }
 
 func (w *world) awaitProgressOf(names ...string) {
 	since := time.Now()
 	w.await("progress", func() (err error) {
+		if time.Since(since) > faultMax { // At a drill's pace, a program may rest for minutes.
+			w.rush()
+		}
 		for _, name := range names {
 			if at, started := w.lastDid[name]; started && at.Before(since) {
 				err = errors.Join(err, fmt.Errorf("%s has made none", name))

@@ -59,9 +59,6 @@ type setup struct {
 
 	// tiny gives the servers limits that a short run meets. It needs small.
 	tiny bool
-
-	// fewSessions leaves the servers memory for a hundred sessions.
-	fewSessions bool
 }
 
 // world is one run. It needs no lock, because one goroutine runs at a time, until it blocks.
@@ -85,7 +82,8 @@ type world struct {
 	logged     chan *node        // gets a node of the main site when its server logs, if somebody waits
 	busied     chan *sim.Process // likewise, a program that has begun something
 
-	shortWriteOneIn int // of a disk's durable writes; 0: none
+	shortWriteOneIn int  // of a disk's durable writes; 0: none
+	fewSessions     bool // a server that starts has memory for a hundred
 
 	// The load, and its model.
 	writing   bool
