@@ -234,6 +234,8 @@ func (b *background) flush() error {
 	return err
 }
 
+const retryFor = 30 * time.Second // the library's default
+
 // refusalFaults may make a background producer give up a valid message. It must ride out all others.
 var refusalFaults = slices.Concat([]string{"full-disk", "eio", "year-ahead", "evicted-sessions"}, forkFaults)
 
@@ -241,6 +243,9 @@ func (b *background) judge(s submitted, failure error) {
 	b.sentInvalid = b.sentInvalid || s.invalid
 	// A batch that may be stored cannot be split, so it fails as a whole with its invalid message.
 	excused := errors.Is(failure, client.Code("bad_ndjson")) || (b.stops && b.sentInvalid) || b.had(refusalFaults...)
+	// Without a handler, a send or a flush that has waited for the retry time in an outage stops the producer.
+	oldest := b.pending[0].sent
+	excused = excused || (b.stops && time.Since(oldest) >= retryFor && b.troubleEnd().After(oldest))
 	if failure != nil && !s.invalid && !excused && time.Since(s.sent) < 30*time.Minute {
 		b.found("a background producer has given up %v: %v", s.attempt, failure)
 	}
