@@ -57,6 +57,7 @@ type progress struct {
 
 	compressed    *compressedLines // once a worker has tried to compress lines
 	envelopeClaim *budget.Claim    // its connection's, which releases it at the latest
+	uncounted     bool             // its envelopes have no such claim
 }
 
 // meta is the request data needed to render a response.

@@ -95,6 +95,7 @@ func (l *loop) forward(there *loop, x *exchange) {
 func (x *exchange) Keep(b *broker.Loop) broker.ParkedTask {
 	l := x.on(b)
 	x.queued = slow.ForLog
+	x.dropUncounted()
 	k := broker.ParkedTask{Task: l.detach(x).exchange, Home: x.conn.loop.broker}
 	k.Deadline = l.stallDeadline(x)
 	if x.route.params.has(pReadTimeout) {

@@ -6,6 +6,7 @@ import (
 	"time"
 	"unsafe"
 
+	"ayder/api/ndjson"
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/httpparse"
@@ -82,6 +83,7 @@ func (l *loop) awaitEnvelopeMemory(x *exchange) bool {
 		return false
 	}
 	if t := l.engine.Topic(x.args.topic); t != nil && t.Mode() == engine.Rocket { // which never waits for a disk
+		x.uncounted = true
 		return false
 	}
 	if c.envelopes == nil {
@@ -129,6 +131,14 @@ func (x *exchange) dropEnvelopes() {
 	if x.envelopeClaim != nil {
 		x.lines.Envelopes = nil
 		x.envelopeClaim.Release()
+	}
+}
+
+// dropUncounted is for a request that has to wait after all, as one for a rocket topic does for a range of offsets. Its
+// next run decodes it again. Keys from JSON stay, because only its connection's loop can find them.
+func (x *exchange) dropUncounted() {
+	if x.uncounted && x.keys == nil && x.stored == nil {
+		x.lines = ndjson.Lines{}
 	}
 }
 
