@@ -117,14 +117,14 @@ func (l *Log) SegmentPieceBytes() (total int64) {
 }
 
 // GrownPieces lists the cold segments that may be larger as pieces than those from which they were rewritten. Only
-// Name, ID and Size are set, and Size is what a piece takes beyond its file. It does not look at the disk.
+// First, Last and Size are set. It does not look at the disk.
 func (l *Log) GrownPieces() (pieces []Piece) {
 	l.mu.Lock()
-	segs := slices.DeleteFunc(slices.Clone(l.segs), func(s *segment) bool { return !s.Cold() || !l.mayHaveGrown(s) })
-	l.mu.Unlock()
-	for _, s := range segs {
-		name := format.SegmentPath("", s.First)
-		pieces = append(pieces, Piece{Name: name, ID: format.SeedID(s.Seed), Size: max(s.End-s.Stored, 0)})
+	defer l.mu.Unlock()
+	for _, s := range l.segs {
+		if s.Cold() && l.mayHaveGrown(s) {
+			pieces = append(pieces, Piece{First: s.First, Last: s.Last, Size: s.End})
+		}
 	}
 	return pieces
 }

@@ -39,23 +39,23 @@ func (w *Writer) surplus() (bytes, free int64) {
 	return bytes, free
 }
 
-// grownBytes is by how much compacting compressed batches may have enlarged the log since the last point. That takes no
-// space, and must not make up for what the log has deleted.
+// grownBytes is by how much compacting compressed batches has enlarged the log since the last point. That takes no
+// space, and must not make up for what the log has deleted. Each range of indexes is compared with what it was.
 func (w *Writer) grownBytes() (bytes int64) {
-	grown := w.o.Volume.GrownPieces()
-	if len(grown) == 0 {
-		return 0
-	}
-	listed := map[string]bool{}
-	for i := range w.newest.Files {
-		listed[keyOf(&w.newest.Files[i].Piece)] = true
-	}
-	for _, p := range grown {
-		if !listed[keyOf(&p)] {
-			bytes += p.Size
+	now, before := w.o.Volume.GrownPieces(), w.newest.Files
+	growth, end := int64(0), uint64(0) // of the range so far
+	for _, p := range now {
+		if p.First > end {
+			bytes, growth = bytes+max(growth, 0), 0
+		}
+		growth += p.Size
+		for ; len(before) > 0 && (before[0].IsCheckpoint() || before[0].First <= p.Last); before = before[1:] {
+			if f := &before[0]; !f.IsCheckpoint() && f.Last >= p.First {
+				growth, end = growth-f.Size, f.Last
+			}
 		}
 	}
-	return bytes
+	return bytes + max(growth, 0)
 }
 
 // outgrowsVolume reports that a point is due because of the surplus. The other half of the free space is for what the
