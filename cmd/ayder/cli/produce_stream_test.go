@@ -72,6 +72,7 @@ type countingTopic struct {
 	partitions, requests atomic.Int32
 	lines                [8]atomic.Int32
 	onBatch              func(r *http.Request) // runs before its lines are counted; may be nil
+	stored               sync.Map              // idempotency keys
 	shrinksTo            int32                 // partitions, after the first request; 0: it does not
 }
 
@@ -91,6 +92,15 @@ func (c *countingTopic) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if c.onBatch != nil {
 		c.onBatch(r)
 	}
+	// Like a server, it holds a batch until the one that it names is stored. That may have been refused.
+	for after := r.URL.Query().Get("after"); c.shrinksTo > 0 && after != ""; time.Sleep(time.Millisecond) {
+		if _, ok := c.stored.Load(after); ok {
+			break
+		} else if r.Context().Err() != nil {
+			return
+		}
+	}
+	c.stored.Store(r.URL.Query().Get("idempotency_key"), true)
 	c.lines[n].Add(int32(strings.Count(string(body), "\n")))
 	fmt.Fprint(w, "{}")
 }
