@@ -7,6 +7,18 @@ import (
 	"ayder/test/testkit"
 )
 
+// replicasOfBatches returns two logs of the same compressed batches, of which the second has compacted them.
+func replicasOfBatches(t *testing.T) (r, compacted *rig) {
+	replica := func() *rig {
+		r := newRig(t, withCompressedBatches, roomySegments, func(o *aof.Options) { o.Refillable = true })
+		r.batches(1, 600, spaces)
+		return r
+	}
+	r, compacted = replica(), replica()
+	compacted.reclaim(scattered)
+	return r, compacted
+}
+
 // The other replica has compacted the segment's compressed batches, and keeps the rest in several cold files.
 func TestARefillOfCompactedBatchesTakesNoMoreSpace(t *testing.T) {
 	testkit.Slow(t)
@@ -16,13 +28,7 @@ func TestARefillOfCompactedBatchesTakesNoMoreSpace(t *testing.T) {
 		"all frames":     func(r *rig) { r.edit(r.segment(1), func(b []byte) { clear(b[aof.BlockBytes:]) }) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			replica := func() *rig {
-				r := newRig(t, withCompressedBatches, roomySegments, func(o *aof.Options) { o.Refillable = true })
-				r.batches(1, 600, spaces)
-				return r
-			}
-			r, compacted := replica(), replica()
-			compacted.reclaim(scattered)
+			r, compacted := replicasOfBatches(t)
 			before := r.bytesOf(".aof")
 			r.mustClose()
 			damage(r)

@@ -34,13 +34,7 @@ func TestARestartDoesNotReplaceASegmentThatWouldGrow(t *testing.T) {
 func TestARefillOfCompactedBatchesMakesNoHugeSegment(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	replica := func() *rig {
-		r := newRig(t, withCompressedBatches, roomySegments, func(o *aof.Options) { o.Refillable = true })
-		r.batches(1, 600, spaces)
-		return r
-	}
-	r, compacted := replica(), replica()
-	compacted.reclaim(scattered)
+	r, compacted := replicasOfBatches(t)
 	r.mustClose()
 	r.fs.Delete(r.segment(1))
 	r.mustOpen()
