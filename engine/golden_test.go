@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ayder/internal/record"
+	"ayder/test/testkit"
 )
 
 // testdata/v1 to v3, groups, schemas and pipelines hold a log and checkpoints of former versions, and stay as they are
@@ -86,6 +87,44 @@ func TestCheckpointsOfFormerVersions(t *testing.T) {
 func TestSchemasAndPipelinesOfVersion2(t *testing.T) {
 	for name, want := range map[string]*world{"schemas": sampleSchemas(t), "pipelines": samplePipelines(t, 1)} {
 		t.Run(name, func(t *testing.T) { goldenLog(t, name, want) })
+	}
+}
+
+// Kinds 6 and 7 of section type 10, and extension 2 with patterns and its last byte.
+func TestPatternsOfVersion2(t *testing.T) {
+	w := newWorld(t, Config{})
+	w.topic("o.eu.1", 2)
+	w.topic("other", 1)
+	w.join("g", "listing", "o.eu.1", "other")
+	testkit.Must(t, w.joinPattern("eu", "o.*", "o.eu.*"))
+	several := Member{ID: "several", SessionMs: 5000, Pattern: &Pattern{"*.1", []string{"o.eu.1", "o.us.*"}}}
+	_, err := w.memberships().Join(w.opener(), []byte("g"), several)
+	testkit.Must(t, err)
+	w.commit()
+	w.topic("o.us.1", 1)
+	w.match()
+	w.wantHas("g", "several", "o.us.1/0")
+	goldenLog(t, "patterns", w)
+}
+
+// Section type 43 before the first compressed section, and extension 43.
+func TestCompressedInUseOfVersion2(t *testing.T) {
+	const snappyOfOneRecord = "\x08\x1c" + "\x0e\x00\x00\x00\x01\x02v\x00"
+	w := newWorld(t, Config{})
+	p := w.topic("t", 1).Partition(0)
+	for _, key := range []string{"", "key"} {
+		m, _, err := p.owner.BeginProduce(w.open[p.Shard()], p, 1, []byte(key), key != "", ProduceOptions{})
+		testkit.Must(t, err)
+		m.AddCompressed(record.Compressed{
+			Count: 1, Codec: 2, BaseMs: w.now, NewestMs: w.now, Data: []byte(snappyOfOneRecord),
+			RecordBytes: record.RecordHeaderBytes + 1, PayloadBytes: 1, EncodedBytes: 8,
+		})
+		m.End()
+		w.commit()
+	}
+	goldenLog(t, "compressed", w)
+	if !w.recovered(Config{}, golden(t, "compressed/checkpoint"), len(w.frames)).CompressedInUse() {
+		t.Error("the checkpoint does not say that the log has compressed sections")
 	}
 }
 
