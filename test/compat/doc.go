@@ -48,6 +48,14 @@
 //	joined   a continuous backup whose newest point has joined small blobs, which an earlier index still needs
 //	epochs   over 100 log epochs, so that only reused_from_ms tells of the restore
 //
+// The main set of 0.7.0 has compressed batches in every codec, members with patterns, tokens with view and group, and
+// the ids of patterns' event streams from before and after a restore. Its further sets are:
+//
+//	retried    compressed batches with an idempotency key, a session's call and a sequence; the log's time is in 2126
+//	trimmed    a session whose offsets were evicted; the log's time is in 2126
+//	rewritten  compressed batches in cold and in rewritten segments: whole, cut at the floor, and compacted
+//	issuers    issuer-keys.json while the issuer is down, and section type 43 after the checkpoint
+//
 // No set has a replayed section of type 23, the gaps of a repair, or a half-done transfer, repair or restore. Nor has
 // one a restored.to from a repair's cut, a negative lost: writer, or forgotten sessions.
 //

@@ -41,8 +41,9 @@ var (
 	V04 = &Release{Version: "0.4.0", Commit: "1b35b5eed3977cc5bde93656f8f91a353f5eff9e"}
 	V05 = &Release{Version: "0.5.0", Commit: "ac75432a631109294bd3c966455622ba94a87969"}
 	V06 = &Release{Version: "0.6.0", Commit: "04de8e4ea491669fa88b61417376856773a2de82"}
+	V07 = &Release{Version: "0.7.0", Commit: "53f10b5dcfc7b6f5ae40e50b8d234d13d274b6bd"}
 
-	Releases = []*Release{V01, V02, V03, V04, V05, V06}
+	Releases = []*Release{V01, V02, V03, V04, V05, V06, V07}
 )
 
 // Source is a directory with the release's tree, from the repository's history. Tests share it, and must not change it.
