@@ -21,7 +21,7 @@ LINT_TOOL := $(GO) tool -modfile=tools/lint.mod
 
 # The race detector is for code that shares memory. The packages that are left out only compute, or mostly wait for
 # other programs.
-NOT_RACED := ^ayder/(bench|docs|tools|api/(page|internal/console)|test/(e2e|manual|compat|clients)|internal/(fileformat|jsonscan)|broker/internal/schema)
+NOT_RACED := ^ayder/(bench|docs|tools|api/(page|internal/console)|test/(e2e|manual|compat|clients)|internal/(fileformat|jsonscan)|query/schema)
 # The longest package starts first, so that the others run beside it.
 RACED     ?= ayder/test/integration $(shell $(GO) list ./... | grep -Ev '$(NOT_RACED)')
 
@@ -69,7 +69,7 @@ lint-rest: ## vet what other tags and systems compile, and the nested modules
 	GOOS=linux GOARCH=arm64 $(GO) build ./...
 	$(GO) -C tools/kafka vet ./...
 	$(GO) -C bench/goclients vet ./...
-	$(GO) -C broker/internal/query/differential vet ./...
+	$(GO) -C query/differential vet ./...
 
 cross: ## type-check the server for ARM64 and for macOS
 	$(GO) run ./tools/typecheck linux/arm64 ./cmd/ayder
@@ -97,7 +97,7 @@ release: ## archives, packages and checksums of all targets, in dist
 	$(GO) run ./tools/release -version "$(VERSION)" -revision "$(REVISION)" -out dist
 
 sqlite: ## compare queries and joins with SQLite's
-	$(GO) test -C broker/internal/query/differential -vet=off -timeout $(TEST_MAX) $(TESTFLAGS) .
+	$(GO) test -C query/differential -vet=off -timeout $(TEST_MAX) $(TESTFLAGS) .
 
 kafka: ## Kafka's clients and tools against the server, and the server against Kafka; after tools/kafka/install.sh
 	$(GO) test -C tools/kafka -count=1 -timeout $(TEST_MAX) -parallel 16 .

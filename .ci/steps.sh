@@ -58,7 +58,7 @@ readonly slow_files=(
 )
 
 # Nor can the step race have all tests of these packages. It has those whose subject is what goroutines and loops share.
-readonly costly_to_race=(aof api backup/archive broker/internal/query engine kafka test/integration)
+readonly costly_to_race=(aof api backup/archive query engine kafka test/integration)
 readonly raced_files=(
 	aof/{background,group_write,loops_linux,lowmemory,prefault,prepared_append,reader,thread}_test.go
 	aof/{thread_ring_linux,throttled,truncate,zeros}_test.go
@@ -226,7 +226,7 @@ step_slow-plain() {
 # The race detector leaves out bulky tests and pure computation, so they get invariants and four loops here.
 step_invariants() {
 	AYDER_TEST_LOOPS=4 go_test invariants -vet=off "${checked_build[@]}" \
-		./api ./broker/internal/schema ./internal/fileformat ./test/integration
+		./api ./query/schema ./internal/fileformat ./test/integration
 }
 
 # The step build has run the quick tests.

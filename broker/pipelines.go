@@ -9,11 +9,11 @@ import (
 
 	"ayder/aof"
 	"ayder/broker/eval"
-	"ayder/broker/internal/query"
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/auth"
 	"ayder/internal/record"
+	"ayder/query"
 	"ayder/raftlog"
 )
 

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"ayder/broker/eval"
-	"ayder/broker/internal/query"
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/auth"
 	"ayder/netpoll"
+	"ayder/query"
 )
 
 // Evaluate runs a query or join over the messages that are visible now, and returns its result.

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"ayder/broker/eval"
-	"ayder/broker/internal/schema"
 	"ayder/engine"
+	"ayder/query/schema"
 )
 
 // Only the leader compares schemas, before it writes to the log. The log has the ids that it chose, and bytes that

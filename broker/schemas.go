@@ -6,10 +6,10 @@ import (
 	"strings"
 
 	"ayder/broker/eval"
-	"ayder/broker/internal/schema"
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/query/schema"
 	"ayder/raftlog"
 )
 

@@ -6,9 +6,9 @@ import (
 
 	"ayder/aof"
 	"ayder/broker/eval"
-	"ayder/broker/internal/schema"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/query/schema"
 	"ayder/raftlog"
 )
 

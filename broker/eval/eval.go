@@ -7,10 +7,10 @@ import (
 	"log/slog"
 	"time"
 
-	"ayder/broker/internal/schema"
 	"ayder/engine"
 	"ayder/internal/budget"
 	"ayder/internal/record"
+	"ayder/query/schema"
 )
 
 // Env is what evaluations need of the broker. Any goroutine may use it.

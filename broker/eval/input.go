@@ -3,10 +3,10 @@ package eval
 import (
 	"strconv"
 
-	"ayder/broker/internal/query"
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/query"
 )
 
 // Input is the part of a topic that one source of an evaluation reads.

@@ -3,7 +3,7 @@ package eval
 import (
 	"strconv"
 
-	"ayder/broker/internal/query"
+	"ayder/query"
 )
 
 type joinEvaluation struct{ request *query.JoinRequest }

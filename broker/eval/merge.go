@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"ayder/broker/internal/query"
+	"ayder/query"
 )
 
 // noTime is the event time of a message that has none. It sorts first: such a message has nothing to wait for.

@@ -6,12 +6,12 @@ import (
 	"math"
 	"runtime/debug"
 
-	"ayder/broker/internal/query"
-	"ayder/broker/internal/schema"
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
 	"ayder/netpoll"
+	"ayder/query"
+	"ayder/query/schema"
 )
 
 // Executor is a pipeline's query, state and read position. It works in bounded steps, and belongs to a worker during a

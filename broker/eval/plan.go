@@ -4,9 +4,9 @@ import (
 	"encoding/json"
 	"strings"
 
-	"ayder/broker/internal/query"
-	"ayder/broker/internal/schema"
 	"ayder/broker/problem"
+	"ayder/query"
+	"ayder/query/schema"
 )
 
 // Definition is a pipeline's stored definition.

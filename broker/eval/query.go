@@ -3,8 +3,8 @@ package eval
 import (
 	"strconv"
 
-	"ayder/broker/internal/query"
 	"ayder/internal/jsonscan"
+	"ayder/query"
 )
 
 type queryEvaluation struct{ request *query.QueryRequest }

@@ -3,11 +3,11 @@ package eval
 import (
 	"iter"
 
-	"ayder/broker/internal/query"
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/invariant"
 	"ayder/internal/record"
+	"ayder/query"
 )
 
 // extent is the part of a partition that is to be read.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strconv"
 
-	"ayder/broker/internal/query"
-	"ayder/broker/internal/schema"
 	"ayder/broker/problem"
+	"ayder/query"
+	"ayder/query/schema"
 )
 
 type searchEvaluation struct{ request *query.SearchRequest }

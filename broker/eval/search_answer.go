@@ -7,11 +7,11 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"ayder/broker/internal/query"
-	"ayder/broker/internal/schema"
 	"ayder/internal/headerjson"
 	"ayder/internal/jsonscan"
 	"ayder/internal/record"
+	"ayder/query"
+	"ayder/query/schema"
 )
 
 // render rereads a match and adds it to the response, in the format that consumers get. It may have been deleted since.

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"ayder/broker/internal/query"
-	"ayder/broker/internal/schema"
 	"ayder/broker/problem"
 	"ayder/netpoll"
+	"ayder/query"
+	"ayder/query/schema"
 )
 
 // Evaluation is a parsed query, join or search.

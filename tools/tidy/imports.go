@@ -111,17 +111,17 @@ var arrows = map[string][]string{
 	"broker": {
 		"broker/eval", "broker/problem", "broker/internal/...", "engine", "aof", "raftlog", "netpoll",
 		"internal/auth", "internal/budget", "internal/clock", "internal/metrics", "internal/record", "internal/slow",
-		"internal/health", "internal/congestion", "internal/audit",
+		"internal/health", "internal/congestion", "internal/audit", "query", "query/schema",
 	},
 	"broker/eval": {
 		"broker/problem", "engine", "netpoll", "internal/budget", "internal/headerjson",
-		"internal/jsonscan", "internal/metrics", "internal/record", "broker/internal/query", "broker/internal/schema",
+		"internal/jsonscan", "internal/metrics", "internal/record", "query", "query/schema",
 	},
-	"broker/internal/query":  {"internal/codec", "internal/jsonscan", "internal/strictjson", "internal/textfile"},
-	"broker/internal/schema": {"broker/internal/query", "internal/jsonscan", "internal/textfile"},
-	"broker/internal/cron":   {"internal/units"},
-	"broker/problem":         {},
-	"broker/brokertest":      {"aof", "netpoll", "internal/record"},
+	"query":                {"internal/codec", "internal/jsonscan", "internal/strictjson", "internal/textfile"},
+	"query/schema":         {"query", "internal/jsonscan", "internal/textfile"},
+	"broker/internal/cron": {"internal/units"},
+	"broker/problem":       {},
+	"broker/brokertest":    {"aof", "netpoll", "internal/record"},
 	// The state machine: no disk, socket, Raft, clock or goroutine.
 	"engine":              {"engine/internal/...", "internal/codec", "internal/record"},
 	"engine/internal/...": {"internal/codec", "internal/record"},
@@ -196,7 +196,7 @@ var modules = map[string][]string{
 	"github.com/prometheus/client_model":      {"internal/metrics"},
 	"github.com/prometheus/common":            {"internal/metrics"},
 	"github.com/klauspost/compress": {
-		"api", "api/coding", "internal/fileformat", "broker/internal/schema", "internal/recordbatch", "link",
+		"api", "api/coding", "internal/fileformat", "query/schema", "internal/recordbatch", "link",
 		"aof/internal/cold", "tools/damagetest", "backup/archive",
 	},
 	"github.com/go-jose/go-jose/v4": {"internal/jwt", "test/testkit/jwttest"},
@@ -216,9 +216,9 @@ var modules = map[string][]string{
 	"github.com/chromedp/chromedp":     {},       // drives the browser that the console is tested in, in test files
 	"github.com/chromedp/cdproto":      {},       // what chromedp has no action for, in the same test files
 	"github.com/cloudevents/sdk-go/v2": {},       // what reads and writes events in test files
-	"github.com/twmb/avro":             {"broker/internal/schema"},
-	"github.com/bufbuild/protocompile": {"broker/internal/schema"},
-	"google.golang.org/protobuf":       {"broker/internal/schema"},
+	"github.com/twmb/avro":             {"query/schema"},
+	"github.com/bufbuild/protocompile": {"query/schema"},
+	"google.golang.org/protobuf":       {"query/schema"},
 	"github.com/yuin/goldmark":         {"docs"},                // the guide
 	"github.com/twmb/franz-go":         {"bench/goclients/..."}, // and the simulation's test files
 	"github.com/nats-io/nats.go":       {"bench/goclients/..."},

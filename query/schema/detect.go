@@ -1,0 +1,63 @@
+package schema
+
+import "ayder/query"
+
+// Detect is the format for self-describing messages. A message that starts with Confluent's header is decoded with the
+// schema registered under its id; any other is JSON.
+func Detect(lookup Lookup) query.Format { return detectFormat{lookup} }
+
+// HasHeader reports whether a message may begin with Confluent's header.
+func HasHeader(b []byte) bool { return len(b) >= confluentHeadBytes && b[0] == 0 }
+
+type detectFormat struct{ lookup Lookup }
+
+func (f detectFormat) NewDecoder(paths []query.Path) query.Decoder {
+	plain := query.JSONFormat().NewDecoder(paths)
+	return &detectDecoder{
+		Decoder: plain, plain: plain, lookup: f.lookup, paths: paths,
+		byType: map[string]query.Decoder{}, byID: map[uint32]query.Decoder{},
+	}
+}
+
+type detectDecoder struct {
+	query.Decoder // of the message at hand
+
+	plain  query.Decoder
+	lookup Lookup
+	paths  []query.Path
+	byType map[string]query.Decoder
+	byID   map[uint32]query.Decoder // only of registered schemas, so it is bounded
+}
+
+// Decode implements query.Decoder.
+func (d *detectDecoder) Decode(b []byte, dst []query.Value) error {
+	d.Decoder = d.plain
+	if HasHeader(b) {
+		id, _, _ := confluentID(b)
+		decoder, err := d.decoderOf(id)
+		if err != nil {
+			return err
+		}
+		d.Decoder = decoder
+	}
+	return d.Decoder.Decode(b, dst)
+}
+
+// decoderOf is the decoder for a schema's type. Behind an id that is not registered here there may still be JSON.
+func (d *detectDecoder) decoderOf(id uint32) (query.Decoder, error) {
+	if known := d.byID[id]; known != nil {
+		return known, nil
+	}
+	s, registered := d.lookup(id)
+	if d.byType[s.Type] == nil {
+		f, err := Compile(&query.Decode{Type: s.Type, Encoding: "confluent"}, d.lookup)
+		if err != nil {
+			return nil, undecodable("%v", err)
+		}
+		d.byType[s.Type] = f.NewDecoder(d.paths)
+	}
+	if registered {
+		d.byID[id] = d.byType[s.Type]
+	}
+	return d.byType[s.Type], nil
+}
