@@ -8,6 +8,8 @@ import (
 
 // Message is a stored message. Its slices are valid only during the call that receives it.
 type Message struct {
+	Topic     uint32 // the topic's id if the source is a pattern, else 0
+	TopicName string // for the source's topic field
 	Partition uint32
 	Offset    uint64
 	TimeMs    uint64 // the log's time, Unix milliseconds
