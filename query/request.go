@@ -56,6 +56,12 @@ type Source struct {
 	GivenPartition *int64  `json:"partition"`   // becomes Partition; -1: all
 	FromOffset     *uint64 `json:"from_offset"` // another name for Offset
 	ToOffset       *uint64 `json:"to_offset"`   // the first that is not read
+
+	Pattern    string  `json:"pattern"`     // a glob, instead of Topic
+	TopicField string  `json:"topic_field"` // a field that holds the name of the message's topic
+	FromTsMs   *uint64 `json:"from_ts_ms"`  // the earliest timestamp that is read
+	ToTsMs     *uint64 `json:"to_ts_ms"`    // the earliest that is too late
+	Start      string  `json:"start"`       // of a pipeline: "earliest" (also ""), "latest"
 }
 
 // Decode says what the messages' bytes are.

@@ -48,7 +48,7 @@ func NewInput(q *query.Source, topic *engine.Topic) (Input, error) {
 // begin is what is to be read of a partition.
 func (in *Input) begin(p *engine.Partition) (extent, error) {
 	st := p.Stats()
-	s := extent{stream: p.Stream(), first: st.Floor, end: st.Next, committed: true}
+	s := extent{stream: p.Stream(), name: in.topic.Name(), first: st.Floor, end: st.Next, committed: true}
 	offset, given := in.source.Offsets[strconv.Itoa(int(s.stream.Partition))]
 	if in.source.Offset != nil {
 		offset, given = *in.source.Offset, true

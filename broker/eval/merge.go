@@ -22,7 +22,7 @@ type mergeCursor struct {
 
 func (c *mergeCursor) head() *pageMessage { return &c.page.messages[c.i] }
 
-func (c *mergeCursor) rank() mergeRank { return mergeRank{c.placeMs, c.stream.Partition} }
+func (c *mergeCursor) rank() mergeRank { return c.rankAt(c.placeMs) }
 
 // pager reads for the cursors of one source.
 //
@@ -79,7 +79,7 @@ func (g *pager) timeOf(c *mergeCursor, i int) (int64, error) {
 // get sets m to the i-th message of c's page, valid until the pager's next call. It returns false if the message was
 // not buffered and has since been deleted.
 func (g *pager) get(c *mergeCursor, i int, m *query.Message) (there bool, err error) {
-	m.Partition = c.stream.Partition
+	c.label(m)
 	e := &c.page.messages[i]
 	if !e.absent {
 		c.page.get(i, m)
@@ -157,12 +157,15 @@ func (g *pager) placeEarliest(c *mergeCursor) (there bool, err error) {
 
 // mergeRank orders the messages of different partitions.
 type mergeRank struct {
-	ms        int64
-	partition uint32
+	ms               int64
+	topic, partition uint32
 }
 
 func (a mergeRank) before(b mergeRank) bool {
-	return a.ms < b.ms || (a.ms == b.ms && a.partition < b.partition)
+	if a.ms != b.ms {
+		return a.ms < b.ms
+	}
+	return a.topic < b.topic || (a.topic == b.topic && a.partition < b.partition)
 }
 
 // mergeHeap has the cursors with a message at hand, the earliest first.

@@ -239,7 +239,7 @@ func (r *Executor) noteTaken(c *pipeCursor) {
 		return
 	}
 	s, ms := &r.sources[c.source], c.times[c.i]
-	rank := mergeRank{int64(c.head().timeMs), c.stream.Partition}
+	rank := c.rankAt(int64(c.head().timeMs))
 	if c.stray || (c != s.last && rank.before(s.highest)) {
 		r.mustSave = true
 	}

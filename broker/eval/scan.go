@@ -13,6 +13,8 @@ import (
 // extent is the part of a partition that is to be read.
 type extent struct {
 	stream record.Stream
+	topic  uint32 // the topic's id if the source is a pattern, else 0
+	name   string // of the topic
 	first  uint64 // the first offset wanted
 	end    uint64 // what was visible when the request came ends here
 	next   uint64 // the first that was not shown yet
@@ -20,6 +22,14 @@ type extent struct {
 	committed bool // first is the group's, if it has committed anything
 	headers   bool // messages are wanted with their headers
 }
+
+// label says in m which partition it is of.
+func (e *extent) label(m *query.Message) {
+	m.Topic, m.TopicName, m.Partition = e.topic, e.name, e.stream.Partition
+}
+
+// rankAt is the rank of a message of the extent that has this time.
+func (e *extent) rankAt(ms int64) mergeRank { return mergeRank{ms, e.topic, e.stream.Partition} }
 
 // scan yields an input's messages. It copies them a page at a time, so that no piece of the log is held while they are
 // evaluated. Partitions are read round-robin, in turns whose lengths depend only on the request and the messages, so
@@ -60,7 +70,7 @@ func (s *scan) yieldPage(at *extent, m *query.Message, yield func(*query.Message
 	if s.err = s.fill(p, at, s.turn, scanPageBytes); s.err != nil {
 		return false
 	}
-	m.Partition = at.stream.Partition
+	at.label(m)
 	for i := range p.messages {
 		p.get(i, m)
 		if !yield(m) {

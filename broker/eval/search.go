@@ -158,7 +158,7 @@ func (s *search) rank(c *searchCursor) mergeRank {
 		}
 		return ms
 	}
-	r := mergeRank{inOrder(c.reachedMs), c.progress.stream.Partition}
+	r := c.progress.rankAt(inOrder(c.reachedMs))
 	for _, h := range c.hits[:min(len(c.hits), mergeAheadMessages)] {
 		r.ms = min(r.ms, inOrder(h.timeMs))
 	}
