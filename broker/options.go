@@ -40,10 +40,11 @@ type Options struct {
 	ShortBatchBytes int // the size of batches during a shortage
 	FrameBytesMax   int // the largest frame that the log takes
 
-	Memory      budget.Budget
-	MemoryFull  func() bool // see MayGrow; may be nil
-	UploadBytes int64       // what the large requests of writers may hold together; 0: no limit
-	RunnersFit  int         // how many runners there is memory for; 0: engine.RunnersMax
+	Memory        budget.Budget
+	MemoryFull    func() bool // see MayGrow; may be nil
+	PipelineBytes int64       // what the states of all pipelines may take together; 0: no limit
+	UploadBytes   int64       // what the large requests of writers may hold together; 0: no limit
+	RunnersFit    int         // how many runners there is memory for; 0: engine.RunnersMax
 	// ExplainMemory returns the message of problem.MemoryFull. The loops call it, so it must not block. It may be nil.
 	ExplainMemory func() string
 

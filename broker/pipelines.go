@@ -236,25 +236,6 @@ func (r *Request) canAccessPipeline(p *engine.Pipeline) bool {
 	return err == nil && output.CanAccess(plan.Into) && !slices.ContainsFunc(plan.Sources(), foreign)
 }
 
-// PipelineStatus is a pipeline's status. Every node knows its progress; only the leader knows its state.
-type PipelineStatus struct {
-	*engine.Pipeline
-	State    string // waiting, running or failed
-	Reason   string // why it waits or has failed
-	Progress engine.PipelineProgress
-	Counts   *eval.Counts // nil: not known here
-	Inputs   []InputStatus
-	Lag      uint64
-}
-
-// InputStatus is how far a pipeline has read a partition.
-type InputStatus struct {
-	Source    int
-	Topic     string
-	Partition uint32
-	Next, End uint64
-}
-
 // Pipelines are those whose topics the token can access, by name.
 func (c *Call) Pipelines() ([]PipelineStatus, error) {
 	var all []PipelineStatus

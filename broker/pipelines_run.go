@@ -42,6 +42,7 @@ const (
 	stateWaiting = "waiting" // for something other than a message
 	stateRunning = "running"
 	stateFailed  = "failed"
+	statePaused  = "paused"
 )
 
 // pipeline is one that runs here.
@@ -148,34 +149,18 @@ func (r *pipelines) writeSteps() {
 	}
 }
 
-func (r *pipelines) status(of *engine.Pipeline) PipelineStatus {
-	l, spec := r.loop, of.Spec()
-	s := PipelineStatus{Pipeline: of, State: stateWaiting, Reason: "it is about to start"}
-	switch p := r.running[of.ID()]; {
-	case !l.Leads(spec.Into):
-		s.Reason = "this node is not the leader"
-	case l.batches.failed != nil:
-		s.Reason = problem.StorageFailed.Message
-	case p != nil:
-		s.State = p.state
-		s.Reason = p.reason
-		s.Counts = new(p.counts)
-	}
-	if into := l.engine.Partition(spec.Into); into != nil {
-		s.Progress = l.shard.Steps().Progress(into, of.ID())
-	}
-	for i := range spec.Inputs {
-		for _, stream := range eval.Streams(l.engine, &spec.Inputs[i]) {
-			t := l.engine.TopicByID(stream.Topic)
-			if t == nil {
-				continue
-			}
-			st, next := t.Partition(stream.Partition).Stats(), of.Position(&s.Progress, uint8(i), stream.Partition)
-			s.Lag += st.Next - min(st.Next, max(next, st.Floor))
-			s.Inputs = append(s.Inputs, InputStatus{i, t.Name(), stream.Partition, next, st.Next})
+// retry starts a failed pipeline again. With skipMessage, it passes over the message that has failed it.
+func (r *pipelines) retry(id uint32, skipMessage bool) error {
+	p := r.running[id]
+	if p == nil || p.state != stateFailed {
+		if skipMessage {
+			return problem.BadQuery.With("skip_message applies only to a pipeline that a message has failed")
 		}
+		return nil
 	}
-	return s
+	r.stop(p)
+	r.reconcile()
+	return nil
 }
 
 // release drops the executor and everything that could wake the pipeline.

@@ -176,7 +176,8 @@ func (s *Server) brokerOptions() broker.Options {
 		Window: st.window(), CommitTimeoutNs: int64(c.CommitTimeout), BusyPollNs: busyPollNs(s.o.root(), c, cores),
 		AutoCreate: c.AutoCreate, DefaultPartitions: uint32(c.PartitionsDefault), GroupRetention: c.GroupRetention,
 		Recovered: st.checkpoints.newest.Load(), Memory: c.Budget(), MemoryFull: st.memoryFull,
-		ClockNotes: st.loadClockNotes(), KeepClockNotes: st.keepClockNotes, UploadBytes: c.UploadBytes,
+		PipelineBytes: c.PipelineBytes(),
+		ClockNotes:    st.loadClockNotes(), KeepClockNotes: st.keepClockNotes, UploadBytes: c.UploadBytes,
 		TagTopics: s.servesKafka(), RestoredTo: st.restoredTo(), CompressBatches: c.CompressBatches,
 		RunnersFit: broker.RunnersFor(c.HeapBytes()), ExplainMemory: s.explainMemory,
 	}

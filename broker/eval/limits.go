@@ -45,6 +45,7 @@ const (
 	pipeIdleBytes           = 4 << 10                // of messages and rows, whose buffers an idle pipeline may keep
 	pipeReleaseEvery        = 5 * time.Second        // at most, because new decoders compile their schemas again
 	pipeHeldBytes           = 8 << 20                // of messages at hand, shared among the partitions
+	stateMemorySmall        = 1 << 20                // a state up to this size may use the last of the budget
 	pipeOpenBytesMin        = 16 << 20               // of open windows, however small the budget
 	pipePageBytesMin        = 16 << 10               // bytes of a partition that are read at a time, at least
 	pipePageEncoded         = 24                     // bytes of a page in a step

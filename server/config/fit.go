@@ -97,3 +97,12 @@ func (c *Config) HeapBytes() int64 {
 // JobBytes is the part of the heap for the jobs of queue groups, or 0 if there is no budget. It is less than half of
 // what clients may store, so that jobs alone never fill the memory.
 func (c *Config) JobBytes() int64 { return c.HeapBytes() / 5 }
+
+// PipelineBytes is the part of the heap for the states of pipelines, or 0 if there is no budget. They stop growing
+// before the heap is full, so that they do not keep others from creating topics.
+func (c *Config) PipelineBytes() int64 {
+	if c.HeapBytes() == 0 {
+		return 0
+	}
+	return max(c.HeapBytes()/2-16*mib, 20*mib)
+}

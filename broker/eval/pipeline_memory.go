@@ -1,0 +1,87 @@
+package eval
+
+import "sync"
+
+// StateMemory is the budget that the states of all pipelines share. Any goroutine may use it.
+//
+// A tenant gets half of it at most. The last eighth is kept for small states, so that one pipeline that grows without
+// end does not stop the others.
+type StateMemory struct {
+	limit int64 // 0: none
+
+	mu       sync.Mutex
+	used     int64
+	byTenant map[string]int64
+}
+
+// NewStateMemory returns a budget of so many bytes, or without a limit for 0.
+func NewStateMemory(limit int64) *StateMemory {
+	return &StateMemory{limit: limit, byTenant: map[string]int64{}}
+}
+
+// Use returns how much is reserved, and how much there is.
+func (m *StateMemory) Use() (used, limit int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.used, m.limit
+}
+
+// MemoryUse is a pipeline's part in the budget.
+type MemoryUse struct {
+	Bytes     int64 // that its state takes now
+	Wanted    int64 // not 0: it has left memory, and waits until so many bytes are free
+	Room      int64 // the most that it can have while the others keep theirs
+	OfTenant  bool  // Room is what is left of its tenant's share, and not of the whole budget
+	NearLimit bool  // it has a large state, and four fifths of that share or budget are in use
+}
+
+// UseOf describes a pipeline of a tenant, or of "" for none, that holds and wants so many bytes.
+func (m *StateMemory) UseOf(tenant string, bytes, wanted int64) MemoryUse {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	free, of, ofTenant := m.free(tenant, max(bytes, wanted))
+	return MemoryUse{
+		Bytes: bytes, Wanted: wanted, Room: max(bytes+free, 0), OfTenant: ofTenant,
+		NearLimit: bytes > min(stateMemorySmall, m.limit/64) && free < of/5,
+	}
+}
+
+// free returns what is left for a state of that size, of how much, and whether the tenant's share limits it.
+func (m *StateMemory) free(tenant string, size int64) (free, of int64, ofTenant bool) {
+	if m.limit == 0 {
+		return 1 << 62, 1 << 62, false
+	}
+	if of = m.limit; size > stateMemorySmall {
+		of -= m.limit / 8
+	}
+	if share := m.limit / 2; tenant != "" && share-m.byTenant[tenant] < of-m.used {
+		return share - m.byTenant[tenant], share, true
+	}
+	return of - m.used, of, false
+}
+
+// memoryClaim is what one executor has reserved.
+type memoryClaim struct {
+	budget *StateMemory
+	tenant string
+	bytes  int64
+}
+
+// resize reports whether the claim now has that size. It can always shrink.
+func (c *memoryClaim) resize(bytes int64) bool {
+	m, more := c.budget, bytes-c.bytes
+	if more == 0 {
+		return true
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if free, _, _ := m.free(c.tenant, bytes); more > max(free, 0) {
+		return false
+	}
+	c.bytes = bytes
+	m.used += more
+	if m.byTenant[c.tenant] += more; m.byTenant[c.tenant] == 0 {
+		delete(m.byTenant, c.tenant)
+	}
+	return true
+}
