@@ -40,9 +40,7 @@ func newLanes(b *broker.Broker) (lanes []*broker.Lane) {
 // beginCall serves x on a goroutine. It runs on the connection's loop.
 func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 	if n := len(x.body); n > x.route.textBytesMax() && !x.route.is(linkPage) { // before it is copied
-		return reply{}, problem.TooLarge.With("the body has %d bytes; the fixed limit is %d for a query or a schema, "+
-			"%d for a list of offsets, and %d for any other command",
-			n, wire.TextBytesMax, wire.OffsetsBytesMax, wire.CommandBytesMax)
+		return reply{}, wire.TextTooLarge(n)
 	}
 	// This comes first, because a call cannot be run again.
 	if err := l.broker.ConfirmLeadership(&x.Request, nil); err != nil {

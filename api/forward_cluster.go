@@ -123,8 +123,8 @@ func (h *clusterResolver) addNamesOf(x *exchange) {
 	h.addStored(resourceName{"namespace", x.args.namespace})
 	h.addStored(resourceName{"stream", x.args.stream})
 	h.addPattern(string(x.args.pattern))
-	if x.named != nil {
-		h.addPattern(x.named.pattern)
+	for i := 0; x.named != nil && i < len(x.named.patterns); i++ {
+		h.addPattern(x.named.patterns[i])
 	}
 	if x.args.has(pTopic) && !x.args.has(pClusters) {
 		h.add(resourceName{"topic", []byte(x.args.query["topic"])}, "")
@@ -202,7 +202,7 @@ func (x *exchange) ownName() resourceName {
 type bodyNames struct {
 	topics   []string
 	pipeline string
-	pattern  string
+	patterns []string
 }
 
 // readNames reads the names in the body of x, if it can have any. With reply.later that happens off the loop.
@@ -228,7 +228,9 @@ func (l *loop) readNames(x *exchange) (reply, error) {
 // namesIn knows every field in which a command names a topic; a test holds it to docs/openapi.yaml. It is lenient,
 // because what is wrong with a body is for the handler in its own cluster to say.
 func namesIn(path string, body []byte) *bodyNames {
-	type sources struct{ Source, Left, Right struct{ Topic string } }
+	type sources struct {
+		Source, Left, Right struct{ Topic, Pattern string }
+	}
 	var q struct {
 		Name, Topic, Push, Pull, Into, Pattern string
 		Topics                                 []string
@@ -237,7 +239,7 @@ func namesIn(path string, body []byte) *bodyNames {
 		Query, Join sources
 	}
 	_ = json.Unmarshal(textfile.TrimBOM(body), &q)
-	found := &bodyNames{pattern: q.Pattern}
+	found := &bodyNames{patterns: []string{q.Pattern}}
 	if path == "/broker/pipelines" {
 		found.pipeline, q.Name = q.Name, ""
 	}
@@ -247,9 +249,11 @@ func namesIn(path string, body []byte) *bodyNames {
 	}
 	for _, s := range []sources{q.sources, q.Query, q.Join} {
 		all = append(all, s.Source.Topic, s.Left.Topic, s.Right.Topic)
+		found.patterns = append(found.patterns, s.Source.Pattern, s.Left.Pattern, s.Right.Pattern)
 	}
 	all = append(all, cmp.Or(q.Push, q.Into, q.Pull)) // of a link, only the end that is not its remote's
 	all = slices.DeleteFunc(all, func(topic string) bool { return !engine.ValidName(topic) })
+	found.patterns = slices.DeleteFunc(found.patterns, func(glob string) bool { return glob == "" })
 	found.topics = slices.Clone(slices.Compact(all))
 	return found
 }

@@ -103,11 +103,11 @@ func dataRoutes() []route {
 			keepsAlive, namesInBody),
 		offLoop("POST /broker/groups/{group}/leave", plain.LeaveGroup, read, coordinated, noParams, keepsAlive),
 		offLoop("POST /broker/query", plain.Query, read, localOrConfirmed,
-			accepts(pTimeout, pConsistency), safe, namesInBody),
+			accepts(pTimeout, pConsistency), safe, namesInBody, listsOffsets),
 		offLoop("POST /broker/join", plain.Join, read, localOrConfirmed,
-			accepts(pTimeout, pConsistency), safe, namesInBody),
+			accepts(pTimeout, pConsistency), safe, namesInBody, listsOffsets),
 		offLoop("POST /broker/search", plain.Search, read, localOrConfirmed,
-			accepts(pTimeout, pConsistency), safe, namesInBody),
+			accepts(pTimeout, pConsistency), safe, namesInBody, listsOffsets),
 		offLoop("POST /broker/schemas", plain.RegisterSchema, write, leader, noParams, anyTopic),
 		offLoop("GET /broker/schemas", plain.ListSchemas, read, local, accepts(pConsistency), anyTopic),
 		offLoop("GET /broker/schemas/{schema}", plain.GetSchema, read, local, accepts(pConsistency), anyTopic),
@@ -314,7 +314,7 @@ const (
 	checkedOnConnLoop                       // of the head it needs only args and message headers (forward_loop.go)
 	registry                                // of Confluent's Schema Registry, with its own rules for query and errors
 	linkPage                                // its body may hold the largest message
-	listsOffsets                            // its body has a group's offsets
+	listsOffsets                            // its body has the offsets of a group or a pattern
 	webPage                                 // it ignores its query, to which mail programs and login proxies add
 	namesInBody                             // its body names topics, which decide its cluster (forward_cluster.go)
 	anyGroup                                // the name of its group has no say in that

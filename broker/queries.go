@@ -15,7 +15,7 @@ import (
 
 // Evaluate runs a query or join over the messages that are visible now, and returns its result.
 func (c *Call) Evaluate(t *eval.Task) (answer []byte, err error) {
-	if t.Inputs, err = c.inputs(t.Sources()); err != nil {
+	if t.Inputs, err = c.findInputs(t.Sources()); err != nil {
 		return nil, err
 	}
 	t.Follower = c.Follower
@@ -25,6 +25,9 @@ func (c *Call) Evaluate(t *eval.Task) (answer []byte, err error) {
 		if slices.ContainsFunc(t.Inputs, c.broker.lostRocket) {
 			return ErrNotLeader
 		}
+		if err := c.openPatterns(t.Inputs); err != nil {
+			return err
+		}
 		answer, err = t.Run(c.ctx, &c.broker.env, w)
 		return err
 	})
@@ -33,11 +36,38 @@ func (c *Call) Evaluate(t *eval.Task) (answer []byte, err error) {
 
 // lostRocket reports whether an input's messages were lost with this node's leadership.
 func (b *Broker) lostRocket(in eval.Input) bool {
-	return in.Topic().Mode() == engine.Rocket && b.options.Cluster != nil && !b.options.Cluster.Leading()
+	return slices.ContainsFunc(in.Topics(), isRocket) && b.options.Cluster != nil && !b.options.Cluster.Leading()
 }
 
-// inputs finds what sources are to read.
-func (c *Call) inputs(sources []*query.Source) (inputs []eval.Input, err error) {
+func isRocket(t *engine.Topic) bool { return t.Mode() == engine.Rocket }
+
+// inputs finds where the sources of a pipeline begin.
+func (c *Call) inputs(sources []*query.Source) ([]eval.Input, error) {
+	if slices.ContainsFunc(sources, func(s *query.Source) bool { return s.Pattern != "" }) {
+		return nil, problem.BadQuery.With("a pipeline cannot read a pattern")
+	}
+	inputs, err := c.findInputs(sources)
+	if err != nil {
+		return nil, err
+	}
+	err = c.openPatterns(inputs)
+	for i := 0; i < len(inputs) && err == nil; i++ {
+		if sources[i].FromTsMs != nil {
+			err = c.Offload(func(r Reader) error { return inputs[i].SeekTimes(c.broker.Engine(), r, c.proceed) })
+		}
+	}
+	return inputs, err
+}
+
+func (c *Call) proceed() error {
+	if c.ctx.Err() != nil {
+		return errCancelled
+	}
+	return nil
+}
+
+// findInputs finds the topics that sources are to read, and checks the token's rights to them.
+func (c *Call) findInputs(sources []*query.Source) (inputs []eval.Input, err error) {
 	for _, s := range sources {
 		in, err := find(c, func() (eval.Input, error) { return c.input(s) })
 		if err != nil {
@@ -46,18 +76,67 @@ func (c *Call) inputs(sources []*query.Source) (inputs []eval.Input, err error) 
 		inputs = append(inputs, in)
 	}
 	for i := range inputs {
-		byGroup := inputs[i].GroupPartitions()
-		if err := CheckArrived(inputs[i].Topic()); err != nil && len(byGroup) > 0 {
-			return nil, err
-		}
-		if err := c.Visit(byGroup, inputs[i].SeekGroup); err != nil {
+		if err := c.seekGroup(&inputs[i]); err != nil {
 			return nil, err
 		}
 	}
 	return inputs, nil
 }
 
+// openPatterns does for the partitions of patterns what findInputs has done for those of topics.
+func (c *Call) openPatterns(inputs []eval.Input) error {
+	for i := range inputs {
+		if in := &inputs[i]; in.Topic() == nil {
+			if err := in.Open(); err != nil {
+				return err
+			}
+			if err := c.seekGroup(in); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (c *Call) seekGroup(in *eval.Input) error {
+	byGroup := in.GroupPartitions()
+	for _, p := range byGroup {
+		if err := CheckArrived(c.broker.Engine().TopicByID(p.Stream().Topic)); err != nil {
+			return err
+		}
+	}
+	return c.Visit(byGroup, in.SeekGroup)
+}
+
+// patternInput matches what a consumer of the pattern would get: with a group, what a member of it would.
+func (c *Call) patternInput(s *query.Source) (none eval.Input, err error) {
+	reader := c.As(auth.Read)
+	if s.Group != "" {
+		if !engine.ValidGroup(s.Group) {
+			return none, problem.BadGroup
+		}
+		if err := reader.SetGroup([]byte(s.Group)); err != nil {
+			return none, err
+		}
+	}
+	pattern, err := reader.Pattern(s.Pattern)
+	if err != nil {
+		return none, err
+	}
+	c.broker.UseGroup([]byte(s.Group))
+	in, err := eval.NewPatternInput(s, pattern, c.broker.Engine())
+	// A follower cannot tell a topic that was deleted from one that it has yet to hear of. Without its offsets the
+	// page after this one would repeat it.
+	if c.Follower && (slices.ContainsFunc(in.Topics(), isRocket) || in.NamesAbsent(c.broker.Engine())) {
+		return none, ErrNotLeader
+	}
+	return in, err
+}
+
 func (c *Call) input(s *query.Source) (none eval.Input, err error) {
+	if s.Pattern != "" {
+		return c.patternInput(s)
+	}
 	if err := c.As(auth.Read).CheckTopic([]byte(s.Topic)); err != nil { // a pipeline needs no more for it
 		return none, err
 	}

@@ -107,7 +107,7 @@ func TestMessagesAllocateNothing(t *testing.T) {
 	for _, c := range benchmarks {
 		q := compiled(t, c.request)
 		r := &execution{evaluator: newEvaluator(q), limits: Limits{}}
-		r.result.Next = make(map[uint32]uint64)
+		r.result.Next = make(map[PartitionKey]uint64)
 		r.result.Fields = newFieldCounts(q.fields, q.filter, q.measures)
 		if len(q.measures) > 0 {
 			r.groups = newAggregation(q)

@@ -39,8 +39,7 @@ func (r *execution) takeFile(m *Message) error {
 			}
 		}
 		if passed != "" {
-			return badQuery("source", "has a file at offset %d of partition %d that needs more %s than a query may use",
-				m.Offset, m.Partition, passed)
+			return badQuery("source", "has a file at %s that needs more %s than a query may use", m.place(), passed)
 		}
 		shown = shown && (r.groups == nil || r.result.rowCount < limits.Rows)
 	}

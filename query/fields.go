@@ -19,6 +19,7 @@ type fieldSet struct {
 	names     []named // the fields as the request has them
 	times     []int   // places of those that are declared times
 	spellings int     // paths that are only other spellings
+	topic     topicField
 }
 
 // alias is another name of a field, or of what leads to one.
@@ -133,6 +134,7 @@ func (f *fieldSet) place(p Path) int {
 		place = len(f.paths)
 		f.places[key] = place
 		f.paths = append(f.paths, p)
+		f.noteTopic(place)
 	}
 	return place
 }

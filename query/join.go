@@ -2,7 +2,6 @@ package query
 
 import (
 	"cmp"
-	"fmt"
 	"iter"
 	"slices"
 	"strconv"
@@ -55,7 +54,7 @@ type JoinSideResult struct {
 
 	// Next is, per partition, the offset behind the last message that was looked at; Resume the offset to go on from so
 	// that no pair is missed. Only partitions that had a message.
-	Next, Resume map[uint32]uint64
+	Next, Resume map[PartitionKey]uint64
 }
 
 // placedRow says where a row is in the text, and in which order it belongs.
@@ -67,6 +66,7 @@ type placedRow struct {
 
 type rowPlace struct {
 	absent    bool
+	topic     uint32
 	partition uint32
 	offset    uint64
 }
@@ -113,9 +113,9 @@ type joinFeed struct {
 	next    func() (*Message, bool)
 	ended   bool // there is none left
 	limited bool // there are, but no more may be looked at
-	first   map[uint32]uint64
-	after   map[uint32]uint64
-	resume  map[uint32]uint64
+	first   map[PartitionKey]uint64
+	after   map[PartitionKey]uint64
+	resume  map[PartitionKey]uint64
 }
 
 func newJoinRun(j *Join, l Limits) *joinRun {
@@ -124,11 +124,13 @@ func newJoinRun(j *Join, l Limits) *joinRun {
 	}
 	r.limits.Rows = least(l.Rows, j.rows)
 	for side := range r.feeds {
-		r.feeds[side].first = make(map[uint32]uint64)
-		r.feeds[side].after, r.feeds[side].resume = make(map[uint32]uint64), make(map[uint32]uint64)
+		r.feeds[side].first = make(map[PartitionKey]uint64)
+		r.feeds[side].after, r.feeds[side].resume = make(map[PartitionKey]uint64), make(map[PartitionKey]uint64)
 	}
 	r.emit = r.addRow
-	r.open = func(side uint8, partition uint32, offset uint64) { lower(r.feeds[side].resume, partition, offset) }
+	r.open = func(side uint8, partition PartitionKey, offset uint64) {
+		lower(r.feeds[side].resume, partition, offset)
+	}
 	return r
 }
 
@@ -152,9 +154,9 @@ func (r *joinRun) step() bool {
 		}
 	case r.full(m):
 	case r.push(side, m):
-		f.after[m.Partition] = m.Offset + 1
+		f.after[m.partitionKey()] = m.Offset + 1
 		if len(f.first) < len(f.after) {
-			f.first[m.Partition] = m.Offset
+			f.first[m.partitionKey()] = m.Offset
 		}
 		r.counted[side].note(r.readers[side].values, false)
 		r.work = r.readers[side].work()
@@ -267,7 +269,8 @@ func (r *joinRun) addRow(p *pair) bool {
 	if end := len(r.found.text); r.limits.OutputBytes > 0 && end+len(r.found.order) > r.limits.OutputBytes {
 		r.stoppedBy, r.found.text = "output", r.found.text[:at]
 		if at == 0 {
-			r.err = &RequestError{"output_too_large", "the row of " + p.names() + " exceeds the response size limit"}
+			names := p.names(r.limits.TopicName)
+			r.err = &RequestError{"output_too_large", "the row of " + names + " exceeds the response size limit"}
 		}
 		return false
 	}
@@ -312,7 +315,7 @@ func (r *joinRun) sideResult(side uint8) JoinSideResult {
 }
 
 // lower makes the partition's offset the lesser of what it is and this.
-func lower(offsets map[uint32]uint64, partition uint32, offset uint64) {
+func lower(offsets map[PartitionKey]uint64, partition PartitionKey, offset uint64) {
 	if known, ok := offsets[partition]; !ok || offset < known {
 		offsets[partition] = offset
 	}
@@ -322,7 +325,7 @@ func (p *pair) placed(at, end int) placedRow {
 	row := placedRow{at: at, end: end, timeMs: p.timeMs()}
 	for side := range p.sides {
 		h := &p.sides[side]
-		row.sides[side] = rowPlace{!h.present, h.partition, h.offset}
+		row.sides[side] = rowPlace{!h.present, h.topic, h.partition, h.offset}
 	}
 	return row
 }
@@ -340,15 +343,19 @@ func (p rowPlace) compare(q rowPlace) int {
 	case p.absent != q.absent:
 		return -1
 	}
-	return cmp.Or(cmp.Compare(p.partition, q.partition), cmp.Compare(p.offset, q.offset))
+	return cmp.Or(cmp.Compare(p.topic, q.topic), cmp.Compare(p.partition, q.partition), cmp.Compare(p.offset, q.offset))
 }
 
 // names says which messages a row is of.
-func (p *pair) names() string {
+func (p *pair) names(topicName func(id uint32) string) string {
 	var text string
 	for side, name := range []string{"left", "right"} {
 		if h := &p.sides[side]; h.present {
-			text += fmt.Sprintf(" %s offset %d of partition %d", name, h.offset, h.partition)
+			m := Message{Topic: h.topic, Partition: h.partition, Offset: h.offset}
+			if h.topic != 0 && topicName != nil {
+				m.TopicName = topicName(h.topic)
+			}
+			text += " " + name + " " + m.place()
 		}
 	}
 	return text[1:]

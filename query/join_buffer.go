@@ -12,6 +12,7 @@ const none int32 = -1
 type joinEntry struct {
 	timeMs    int64
 	offset    uint64
+	topic     uint32 // see Message
 	partition uint32
 	group     int32     // none: it has left
 	parent    int32     // in its group's tree; or the next of the free ones
@@ -150,7 +151,7 @@ func (b *joinBuffer) newEntry(e joinEntry) int32 {
 	return slot
 }
 
-// order is that of messages of one side: by time, partition, offset.
+// order is that of messages of one side: by time, topic, partition, offset.
 func (e *joinEntry) order(f *joinEntry) int {
 	if c := cmp.Compare(e.timeMs, f.timeMs); c != 0 {
 		return c
@@ -159,7 +160,7 @@ func (e *joinEntry) order(f *joinEntry) int {
 }
 
 func (e *joinEntry) orderOffset(f *joinEntry) int {
-	if c := cmp.Compare(e.partition, f.partition); c != 0 {
+	if c := cmp.Compare(KeyOfPartition(e.topic, e.partition), KeyOfPartition(f.topic, f.partition)); c != 0 {
 		return c
 	}
 	return cmp.Compare(e.offset, f.offset)

@@ -29,9 +29,9 @@ func lookedAt(all []*joinRecord, result *JoinResult) (taken []*joinRecord) {
 // next.
 func checkNext(t *testing.T, all []*joinRecord, result *JoinResult) {
 	t.Helper()
-	want := [2]map[uint32]uint64{{}, {}}
+	want := [2]map[PartitionKey]uint64{{}, {}}
 	for _, r := range lookedAt(all, result) {
-		want[r.side][r.Partition] = r.Offset + 1
+		want[r.side][r.partitionKey()] = r.Offset + 1
 	}
 	for side, s := range []JoinSideResult{result.Left, result.Right} {
 		if !maps.Equal(s.Next, want[side]) {
@@ -47,8 +47,8 @@ func checkNext(t *testing.T, all []*joinRecord, result *JoinResult) {
 
 // resumed reports whether a run that goes on from resume sees r.
 func resumed(r *joinRecord, result *JoinResult) bool {
-	from := [2]map[uint32]uint64{result.Left.Resume, result.Right.Resume}[r.side]
-	return r.Offset >= from[r.Partition]
+	from := [2]map[PartitionKey]uint64{result.Left.Resume, result.Right.Resume}[r.side]
+	return r.Offset >= from[r.partitionKey()]
 }
 
 // checkResume wants of every row of the whole join that the answer has it, or that a run that goes on sees its
@@ -169,7 +169,7 @@ func TestJoinGoesOnExactly(t *testing.T) {
 				if r.side == rightSide {
 					return !resumed(r, result)
 				}
-				return r.Offset < result.Left.Next[r.Partition]
+				return r.Offset < result.Left.Next[r.partitionKey()]
 			})
 		}
 		slices.Sort(got)

@@ -17,6 +17,7 @@ type pair struct {
 type half struct {
 	present   bool
 	timeMs    int64
+	topic     uint32
 	partition uint32
 	offset    uint64
 	shown     []byte // its fields, rendered
@@ -64,7 +65,7 @@ type joiner struct {
 	emit func(*pair) bool
 	// open is told of messages that may lack a row: those that emit had no space for, and those that a message to come
 	// may join. May be nil.
-	open func(side uint8, partition uint32, offset uint64)
+	open func(side uint8, partition PartitionKey, offset uint64)
 	// enough is asked before each message that is finalized: the others can be finalized with a later message, nobody
 	// joins them any more. May be nil.
 	enough func() bool
@@ -102,7 +103,9 @@ func (j *joiner) push(side uint8, m *Message) bool {
 	if !j.finalizeDue() {
 		return false
 	}
-	e := joinEntry{timeMs: r.timeMs, offset: m.Offset, partition: m.Partition, side: side, ordinal: t.ordinal()}
+	e := joinEntry{
+		timeMs: r.timeMs, offset: m.Offset, topic: m.Topic, partition: m.Partition, side: side, ordinal: t.ordinal(),
+	}
 	switch {
 	case !r.keyed && !j.outer[side]:
 		return true
@@ -324,7 +327,7 @@ func (j *joiner) emitUnmatched(e *joinEntry, key, shown []byte) bool {
 }
 
 func (e *joinEntry) half(shown []byte) half {
-	return half{true, e.timeMs, e.partition, e.offset, shown, e.ordinal}
+	return half{true, e.timeMs, e.topic, e.partition, e.offset, shown, e.ordinal}
 }
 
 // finish finalizes everything: no message will come.
@@ -342,7 +345,7 @@ func (j *joiner) isOpen(e *joinEntry) bool {
 
 func (j *joiner) reportOpen(e *joinEntry) {
 	if j.open != nil {
-		j.open(e.side, e.partition, e.offset)
+		j.open(e.side, KeyOfPartition(e.topic, e.partition), e.offset)
 	}
 }
 

@@ -26,7 +26,7 @@ type sideRequest struct {
 func (s *sideRequest) compile() (joinSide, error) {
 	side := joinSide{ts: -1, limit: *s.source.Limit}
 	var err error
-	if side.fields, err = newFieldSet(s.source.Decode, s.name+".decode"); err != nil {
+	if side.fields, err = newSourceFields(s.source, s.name+".decode"); err != nil {
 		return side, err
 	}
 	for i, name := range s.keys {
@@ -72,6 +72,9 @@ type sideReader struct {
 	key    []byte // see appendKey; of all key fields
 	keyed  bool   // it can join
 	row    []byte
+	topic  string
+
+	topicText []byte // see setTopic
 
 	rowMax int // bytes of row beyond which it is not finished, because no result has space for it
 }
@@ -89,6 +92,7 @@ func (r *sideReader) read(m *Message) error {
 		clear(r.values)
 		return err
 	}
+	r.topic, r.topicText = m.TopicName, r.fields.setTopic(r.values, m, r.topicText)
 	r.fields.resolve(r.values)
 	r.row = r.row[:0]
 	if !r.readTime(m) {
@@ -145,7 +149,7 @@ func joins(v Value) bool {
 func (r *sideReader) render(leaveMissingOut bool) []byte {
 	r.row = r.row[:0]
 	if len(r.project) == 0 {
-		r.row = r.decoder.AppendJSON(r.row, r.rowMax)
+		r.row = r.fields.topic.appendWhole(r.row, r.decoder, r.topic, r.rowMax)
 		return r.row
 	}
 	r.row = append(r.row, '{')

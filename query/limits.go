@@ -36,6 +36,12 @@ const (
 	timeMsMax = 8_640_000_000_000_000
 )
 
+// Limits of the offsets of patterns.
+const (
+	requestOffsetsMax = 100_000 // in a request: two for each partition that a pattern may match
+	offsetTextBytes   = 40      // of one in a request, without its name
+)
+
 // Limits of searches.
 const (
 	searchLimitDefault  = 50       // messages in an answer

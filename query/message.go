@@ -2,6 +2,7 @@ package query
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -17,6 +18,25 @@ type Message struct {
 	Key       []byte
 	Value     []byte
 	Headers   []Header // only for a filter that reads them
+}
+
+// PartitionKey tells the partitions of a source apart. In a single topic it is the partition's number.
+type PartitionKey uint64
+
+// KeyOfPartition takes the Topic and Partition of a Message.
+func KeyOfPartition(topic, partition uint32) PartitionKey {
+	return PartitionKey(topic)<<32 | PartitionKey(partition)
+}
+
+func (m *Message) partitionKey() PartitionKey { return KeyOfPartition(m.Topic, m.Partition) }
+
+// place says in an error where the message is.
+func (m *Message) place() string {
+	text := fmt.Sprintf("offset %d of partition %d", m.Offset, m.Partition)
+	if m.Topic != 0 {
+		text += fmt.Sprintf(" of topic %q", m.TopicName)
+	}
+	return text
 }
 
 // ErrUndecodable means that a message's bytes are not what its format says. Such messages are counted and passed over.

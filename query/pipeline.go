@@ -98,7 +98,7 @@ func (o *queryOperator) Clock(int) Clock {
 		if e.decoder.Decode(m.Value, e.values) != nil {
 			return 0, false
 		}
-		e.q.fields.resolve(e.values)
+		e.resolve(m)
 		e.timeOf(m)
 		return e.time.ms, e.timed
 	}

@@ -52,7 +52,7 @@ func (r *QueryRequest) Compile(f Format) (*Query, error) {
 
 // compile checks everything that does not depend on the format.
 func (r *QueryRequest) compile() (*Query, error) {
-	fields, err := newFieldSet(r.Source.Decode, "source.decode")
+	fields, err := newSourceFields(&r.Source, "source.decode")
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -30,6 +31,7 @@ func badQuery(path, format string, args ...any) *RequestError {
 func decodeStrict(body []byte, v any) error {
 	err := strictjson.Options{
 		DepthMax: requestDepthMax, ItemsMax: requestItemsMax, KeyBytesMax: nameBytesMax, Pedantic: true,
+		OffsetsMax: requestOffsetsMax,
 	}.Decode(body, v)
 	e, ok := errors.AsType[*strictjson.Error](err)
 	switch {
@@ -49,7 +51,7 @@ type Source struct {
 	Partition *uint32           `json:"-"`       // nil: all
 	Group     string            `json:"group"`   // whose commit is where reading begins
 	Offset    *uint64           `json:"offset"`  // the first that is read
-	Offsets   map[string]uint64 `json:"offsets"` // the same per partition; checked to be decimal numbers
+	Offsets   map[string]uint64 `json:"offsets"` // the same per partition: see checkPositions
 	Limit     *int              `json:"limit"`   // messages; not nil once parsed
 	Decode    *Decode           `json:"decode"`  // nil: JSON
 
@@ -62,6 +64,10 @@ type Source struct {
 	FromTsMs   *uint64 `json:"from_ts_ms"`  // the earliest timestamp that is read
 	ToTsMs     *uint64 `json:"to_ts_ms"`    // the earliest that is too late
 	Start      string  `json:"start"`       // of a pipeline: "earliest" (also ""), "latest"
+
+	AllowedLatenessMs *int64 `json:"allowed_lateness_ms"` // how far past ToTsMs a partition is read
+
+	searched [2]map[string]uint64 // the offsets between which a search looks
 }
 
 // Decode says what the messages' bytes are.
@@ -150,15 +156,16 @@ func (s *Source) check(path string, limitDefault int) error {
 	if err := s.resolveRange(path); err != nil {
 		return err
 	}
+	if err := cmp.Or(s.checkPattern(path+"."), s.checkTimes(path+".")); err != nil {
+		return err
+	}
 	switch {
-	case s.Topic == "":
-		return badQuery(path+".topic", "is missing")
 	case s.Offset != nil && s.Offsets != nil:
 		return badQuery(path+".offsets", "cannot be combined with offset")
 	case s.Partition != nil && s.Offsets != nil:
 		return badQuery(path+".offsets", "applies to all partitions: omit partition, or give offset")
 	}
-	if err := checkOffsets(path+".offsets", s.Offsets); err != nil {
+	if err := s.checkPositions(path+".offsets", s.Offsets); err != nil {
 		return err
 	}
 	if s.Limit == nil {

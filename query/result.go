@@ -20,7 +20,7 @@ type Result struct {
 	Truncated   bool   // there was a message that was not looked at
 	TruncatedBy string // "limit", "rows", "memory", "time", "output"; "" if it is not truncated
 	// partition -> offset behind the last message that was looked at; only of partitions that had one
-	Next map[uint32]uint64
+	Next map[PartitionKey]uint64
 
 	FirstSkipped Skip
 

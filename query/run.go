@@ -13,6 +13,8 @@ type Limits struct {
 	StateBytes  int         // memory of groups
 	OutputBytes int         // of the answer
 	Expired     func() bool // asked every few hundred messages: time is up, or nobody waits any more
+
+	TopicName func(id uint32) string // for the errors of a join of patterns
 }
 
 // outputMax is how many bytes an answer may have.
@@ -36,6 +38,9 @@ type evaluator struct {
 	time    instant // of the message at hand
 	timed   bool    // there is such a time
 	why     error   // the message at hand is skipped
+	topic   string  // of the message at hand
+
+	topicText []byte // see setTopic
 }
 
 // verdict is what a message is to a query.
@@ -57,7 +62,7 @@ func (e *evaluator) evaluate(m *Message) verdict {
 		clear(e.values)
 		return skipped
 	}
-	e.q.fields.resolve(e.values)
+	e.resolve(m)
 	e.matcher.message = m
 	if !e.matcher.all(e.q.filter, e.values) {
 		return unmatched
@@ -68,6 +73,12 @@ func (e *evaluator) evaluate(m *Message) verdict {
 		return skipped
 	}
 	return matched
+}
+
+// resolve completes the values that the decoder has found in m.
+func (e *evaluator) resolve(m *Message) {
+	e.topic, e.topicText = m.TopicName, e.q.fields.setTopic(e.values, m, e.topicText)
+	e.q.fields.resolve(e.values)
 }
 
 // timeOf finds a message's event time.
@@ -83,7 +94,7 @@ func (e *evaluator) timeOf(m *Message) {
 // large.
 func (e *evaluator) appendRow(b []byte, most int) []byte {
 	if len(e.q.project) == 0 {
-		return e.decoder.AppendJSON(b, most)
+		return e.q.fields.topic.appendWhole(b, e.decoder, e.topic, most)
 	}
 	from := len(b)
 	b = append(b, '{')
@@ -108,17 +119,17 @@ type execution struct {
 	files  FileDecoder  // nil: a message is one record
 	result Result
 
-	partition uint32 // of the last message that was looked at
-	next      uint64 // offset behind it
-	unasked   int    // messages since Expired was asked
-	unread    int    // bytes of them
+	partition PartitionKey // of the last message that was looked at
+	next      uint64       // offset behind it
+	unasked   int          // messages since Expired was asked
+	unread    int          // bytes of them
 }
 
 // Run evaluates the query over messages. An error is a *RequestError: the query cannot be answered for these messages.
 func (q *Query) Run(l Limits, messages iter.Seq[*Message]) (*Result, error) {
 	r := &execution{evaluator: newEvaluator(q), limits: l.within(q)}
 	r.files, _ = r.decoder.(FileDecoder)
-	r.result.Next = make(map[uint32]uint64)
+	r.result.Next = make(map[PartitionKey]uint64)
 	r.result.Fields = newFieldCounts(q.fields, q.filter, q.measures)
 	// So every run gets on by a message, unless its filter is made to take long.
 	r.matcher.expired, r.matcher.looked = l.Expired, -firstLookedBytes
@@ -171,8 +182,7 @@ func (r *execution) take(m *Message) (more bool, err error) {
 	}
 	r.result.TruncatedBy, err = r.takeRecord(m, r.result.rowCount < r.limits.Rows)
 	if r.result.TruncatedBy == "time" && r.result.Scanned == 0 {
-		err = badQuery("filter", "exceeds a query's time limit on the message at offset %d of partition %d",
-			m.Offset, m.Partition)
+		err = badQuery("filter", "exceeds a query's time limit on the message at %s", m.place())
 	}
 	if err != nil || r.result.TruncatedBy != "" {
 		return false, err
@@ -274,11 +284,11 @@ func (r *execution) tally(m *Message, what verdict) {
 
 // count notes that a message was looked at.
 func (r *execution) count(m *Message) {
-	if r.result.Scanned > 0 && m.Partition != r.partition {
+	if r.result.Scanned > 0 && m.partitionKey() != r.partition {
 		r.result.Next[r.partition] = r.next
 	}
 	r.result.Scanned++
-	r.partition, r.next = m.Partition, m.Offset+1
+	r.partition, r.next = m.partitionKey(), m.Offset+1
 }
 
 // finish makes the result complete.
@@ -315,6 +325,5 @@ var errAggregatesTooLarge = &RequestError{"output_too_large", fmt.Sprintf(
 
 func errRowTooLarge(m *Message) error {
 	return &RequestError{"output_too_large", fmt.Sprintf(
-		"the row for offset %d of partition %d exceeds the result size limit (%d bytes); select fewer fields",
-		m.Offset, m.Partition, rowBytesMax)}
+		"the row for %s exceeds the result size limit (%d bytes); select fewer fields", m.place(), rowBytesMax)}
 }

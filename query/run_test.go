@@ -136,12 +136,15 @@ func TestLimits(t *testing.T) {
 		if r.Matched != r.Scanned || (r.Truncated && r.Scanned >= c.count) {
 			t.Errorf("%s: %+v", c.name, r)
 		}
-		var want map[uint32]uint64
+		var want map[PartitionKey]uint64
 		if n := r.Scanned; n <= 100 {
-			want = map[uint32]uint64{0: uint64(n)}
+			want = map[PartitionKey]uint64{0: uint64(n)}
 		} else {
 			p := uint32((n - 1) / 100 % 2)
-			want = map[uint32]uint64{p: uint64((n-1)/200*100 + (n-1)%100 + 1), 1 - p: uint64(((n-1)/100 + 1) / 2 * 100)}
+			want = map[PartitionKey]uint64{
+				PartitionKey(p):     uint64((n-1)/200*100 + (n-1)%100 + 1),
+				PartitionKey(1 - p): uint64(((n-1)/100 + 1) / 2 * 100),
+			}
 			if p == 1 {
 				want[0] = uint64(((n-1)/200 + 1) * 100)
 			}

@@ -1,6 +1,9 @@
 package query
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // SearchRequest is the body of POST /broker/search. Unlike a query, which computes rows, a search finds whole messages.
 type SearchRequest struct {
@@ -14,6 +17,13 @@ type SearchRequest struct {
 	Limit       *int              `json:"limit"`       // messages in the answer; not nil once parsed
 	ValueBytes  *int              `json:"value_bytes"` // of each value, at most; not nil once parsed
 
+	// As in a Source:
+	Pattern           string  `json:"pattern"`
+	TopicField        string  `json:"topic_field"`
+	FromTsMs          *uint64 `json:"from_ts_ms"`
+	ToTsMs            *uint64 `json:"to_ts_ms"`
+	AllowedLatenessMs *int64  `json:"allowed_lateness_ms"`
+
 	Source Source `json:"-"` // the partitions, whole
 }
 
@@ -23,15 +33,20 @@ func ParseSearch(body []byte) (*SearchRequest, error) {
 	if err := decodeStrict(body, r); err != nil {
 		return nil, err
 	}
-	switch {
-	case r.Topic == "":
-		return nil, badQuery("topic", "is missing")
-	case r.Order != "" && r.Order != "newest" && r.Order != "oldest":
+	r.Source = Source{
+		Topic: r.Topic, Pattern: r.Pattern, Partition: r.Partition, Decode: r.Decode, Limit: new(scanMax),
+		TopicField: r.TopicField, FromTsMs: r.FromTsMs, ToTsMs: r.ToTsMs, AllowedLatenessMs: r.AllowedLatenessMs,
+		searched: [2]map[string]uint64{r.FromOffsets, r.ToOffsets},
+	}
+	if err := cmp.Or(r.Source.checkPattern(""), r.Source.checkTimes("")); err != nil {
+		return nil, err
+	}
+	if r.Order != "" && r.Order != "newest" && r.Order != "oldest" {
 		return nil, badQuery("order", "is %q: want newest or oldest", r.Order)
 	}
 	_, unfit := r.Compile(JSONFormat()) // everything but the format
 	for _, err := range []error{
-		checkOffsets("from_offsets", r.FromOffsets), checkOffsets("to_offsets", r.ToOffsets),
+		r.Source.checkPositions("from_offsets", r.FromOffsets), r.Source.checkPositions("to_offsets", r.ToOffsets),
 		inRange("limit", r.Limit, 1, searchLimitMax), inRange("value_bytes", r.ValueBytes, 1, searchValueBytesMax),
 		r.Decode.check("decode"), unfit,
 	} {
@@ -45,7 +60,6 @@ func ParseSearch(body []byte) (*SearchRequest, error) {
 	if r.ValueBytes == nil {
 		r.ValueBytes = new(searchValueBytesMax)
 	}
-	r.Source = Source{Topic: r.Topic, Partition: r.Partition, Decode: r.Decode, Limit: new(scanMax)}
 	return r, nil
 }
 
@@ -57,7 +71,7 @@ type Search struct {
 
 // Compile makes a search in messages of a format. The error is a *RequestError.
 func (r *SearchRequest) Compile(f Format) (*Search, error) {
-	fields, err := newFieldSet(r.Decode, "decode")
+	fields, err := newSourceFields(&Source{Decode: r.Decode, TopicField: r.TopicField}, "decode")
 	if err != nil {
 		return nil, err
 	}
@@ -92,6 +106,7 @@ func (s *Search) Matches(m *Message) bool {
 	e.matcher.charge(files.Work())
 	if err != nil || len(records) == 0 {
 		clear(e.values)
+		e.resolve(m)
 		return e.matcher.all(e.q.filter, e.values)
 	}
 	return slices.ContainsFunc(records, func(r []byte) bool { return s.Stopped() || s.matchesRecord(decoder, r) })
@@ -102,7 +117,7 @@ func (s *Search) matchesRecord(d Decoder, record []byte) bool {
 	if d.Decode(record, e.values) != nil {
 		clear(e.values)
 	}
-	e.q.fields.resolve(e.values)
+	e.resolve(e.matcher.message)
 	s.Fields.note(e.values, false)
 	e.matcher.charge(1 + d.Work()) // a file may have a million empty records
 	return e.matcher.all(e.q.filter, e.values)

@@ -21,13 +21,17 @@ type Skip struct {
 	Partition uint32
 	Offset    uint64
 	Reason    string
+	Topic     string // only if the source is a pattern
 }
 
 // note records that m was skipped, unless an earlier message was.
 func (s *Skip) note(m *Message, why error) {
 	if s.Reason == "" {
 		reason := why.Error()
-		*s = Skip{m.Partition, m.Offset, reason[:min(len(reason), reasonBytesMax)]}
+		*s = Skip{Partition: m.Partition, Offset: m.Offset, Reason: reason[:min(len(reason), reasonBytesMax)]}
+		if m.Topic != 0 {
+			s.Topic = m.TopicName
+		}
 	}
 }
 
@@ -37,7 +41,11 @@ func (s Skip) AppendMember(b []byte, name string) []byte {
 		return b
 	}
 	b = append(append(b, ','), memberLabel(name)...)
-	b = strconv.AppendUint(append(b, `{"partition":`...), uint64(s.Partition), 10)
+	b = append(b, '{')
+	if s.Topic != "" {
+		b = append(jsonscan.AppendString(append(b, `"topic":`...), []byte(s.Topic)), ',')
+	}
+	b = strconv.AppendUint(append(b, `"partition":`...), uint64(s.Partition), 10)
 	b = strconv.AppendUint(append(b, `,"offset":`...), s.Offset, 10)
 	b = jsonscan.AppendString(append(b, `,"reason":`...), validUTF8([]byte(s.Reason)))
 	return append(b, '}')

@@ -78,6 +78,7 @@ type skip struct {
 	Partition uint32 `json:"partition"`
 	Offset    uint64 `json:"offset"`
 	Reason    string `json:"reason"`
+	Topic     string `json:"topic,omitempty"`
 }
 
 func summarizePipeline(p *broker.PipelineStatus) pipelineSummary {

@@ -1,6 +1,7 @@
 package plain
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"time"
@@ -35,7 +36,7 @@ func evaluate(r *Request, parse func([]byte) (eval.Evaluation, error)) (any, err
 	r.Began = cmp.Or(r.Began, netpoll.Now())
 	t := &eval.Task{Began: r.Began, Timeout: time.Duration(timeoutMs) * time.Millisecond}
 	err := r.parseText(func() (err error) {
-		t.Evaluation, err = parse(r.Body)
+		t.Evaluation, err = parseWithin(r.Body, parse)
 		return err
 	})
 	if err != nil {
@@ -53,6 +54,23 @@ func evaluate(r *Request, parse func([]byte) (eval.Evaluation, error)) (any, err
 		answer = asLine(answer)
 	}
 	return Response{Status: 200, Body: append(answer, '\n')}, err
+}
+
+// parseWithin allows a body more than wire.TextBytesMax only for the offsets of patterns.
+func parseWithin(body []byte, parse func([]byte) (eval.Evaluation, error)) (e eval.Evaluation, err error) {
+	room := wire.TextBytesMax
+	if len(body) <= room || bytes.Contains(body, []byte(`"pattern"`)) {
+		if e, err = parse(body); err != nil {
+			return nil, err
+		}
+		for _, s := range e.Sources() {
+			room += s.PatternOffsetsBytes()
+		}
+	}
+	if len(body) > room {
+		return nil, wire.TextTooLarge(len(body))
+	}
+	return e, nil
 }
 
 // asLine puts a response on one line. Rows show messages as they were stored, including any line breaks between values.

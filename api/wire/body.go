@@ -33,6 +33,12 @@ func DecodeCommand(body []byte, v any) error {
 	return DecodeJSON(body, v)
 }
 
+// TextTooLarge refuses a body of n bytes that carries no messages.
+func TextTooLarge(n int) error {
+	return problem.TooLarge.With("the body has %d bytes; the fixed limit is %d for a query or a schema, "+
+		"%d for a list of offsets, and %d for any other command", n, TextBytesMax, OffsetsBytesMax, CommandBytesMax)
+}
+
 // CheckItems refuses a body with more items than TextBytesMax has room for. Decoded, an empty one takes fifty times its
 // size, so a limit on bytes does not bound the memory.
 func CheckItems(body []byte) error {

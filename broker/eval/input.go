@@ -1,6 +1,8 @@
 package eval
 
 import (
+	"cmp"
+	"slices"
 	"strconv"
 
 	"ayder/broker/problem"
@@ -9,17 +11,18 @@ import (
 	"ayder/query"
 )
 
-// Input is the part of a topic that one source of an evaluation reads.
+// Input is what one source of an evaluation reads: a part of a topic, or of each topic that matches a pattern.
 type Input struct {
 	source  *query.Source
-	topic   *engine.Topic
-	extents []extent // by partition
-	turn    int      // messages of a partition until it is another's turn
+	pattern *engine.Pattern // nil: the source names its one topic
+	topics  []*engine.Topic // by id
+	extents []extent        // by topic and partition; those of a pattern exist after Open
+	turn    int             // messages of a partition until it is another's turn
 }
 
 // NewInput finds where a source begins in each partition of its topic. It ends with what is visible now.
 func NewInput(q *query.Source, topic *engine.Topic) (Input, error) {
-	in := Input{source: q, topic: topic, turn: scanPageMessages}
+	in := Input{source: q, topics: []*engine.Topic{topic}, turn: scanPageMessages}
 	first, end := uint32(0), topic.Partitions()
 	if q.Partition != nil {
 		if first = *q.Partition; first >= end {
@@ -28,7 +31,7 @@ func NewInput(q *query.Source, topic *engine.Topic) (Input, error) {
 		end = first + 1
 	}
 	for n := first; n < end; n++ {
-		s, err := in.begin(topic.Partition(n))
+		s, err := in.begin(topic, n)
 		if err != nil {
 			return in, err
 		}
@@ -46,10 +49,14 @@ func NewInput(q *query.Source, topic *engine.Topic) (Input, error) {
 }
 
 // begin is what is to be read of a partition.
-func (in *Input) begin(p *engine.Partition) (extent, error) {
+func (in *Input) begin(t *engine.Topic, partition uint32) (extent, error) {
+	p := t.Partition(partition)
 	st := p.Stats()
-	s := extent{stream: p.Stream(), name: in.topic.Name(), first: st.Floor, end: st.Next, committed: true}
-	offset, given := in.source.Offsets[strconv.Itoa(int(s.stream.Partition))]
+	s := extent{stream: p.Stream(), name: t.Name(), first: st.Floor, end: st.Next, committed: true}
+	if in.pattern != nil {
+		s.topic = t.ID()
+	}
+	offset, given := s.positionIn(in.source.Offsets)
 	if in.source.Offset != nil {
 		offset, given = *in.source.Offset, true
 	}
@@ -57,10 +64,13 @@ func (in *Input) begin(p *engine.Partition) (extent, error) {
 		s.first, s.committed = offset, false
 		switch {
 		case offset < st.Floor:
-			return s, problem.OffsetGone.WithOffsets(st.Floor, st.Next)
+			return s, s.refusal(problem.OffsetGone, st)
 		case offset > st.Next:
-			return s, &problem.Absent{Err: problem.OffsetOutOfRange.WithOffsets(st.Floor, st.Next), Shard: p.Shard()}
+			return s, &problem.Absent{Err: s.refusal(problem.OffsetOutOfRange, st), Shard: p.Shard()}
 		}
+	}
+	if in.source.Start == "latest" {
+		s.first = s.end
 	}
 	if to := in.source.ToOffset; to != nil {
 		s.end = max(s.first, min(s.end, *to))
@@ -69,14 +79,64 @@ func (in *Input) begin(p *engine.Partition) (extent, error) {
 	return s, nil
 }
 
-// Topic is the topic that the input reads.
-func (in *Input) Topic() *engine.Topic { return in.topic }
+// refusal is why an offset is outside the partition. For a pattern it says which one that is.
+func (e *extent) refusal(why *problem.Error, st engine.Stats) *problem.Error {
+	if e.topic != 0 {
+		why = why.With("%s: %s", e.appendPosition(nil), why.Message)
+	}
+	return why.WithOffsets(st.Floor, st.Next)
+}
+
+// appendPosition appends what requests and responses call the partition: its number, for a pattern TOPIC/NUMBER.
+func (e *extent) appendPosition(b []byte) []byte {
+	if e.topic != 0 {
+		b = append(append(b, e.name...), '/')
+	}
+	return strconv.AppendUint(b, uint64(e.stream.Partition), 10)
+}
+
+// positionIn looks the partition up among a request's offsets.
+func (e *extent) positionIn(offsets map[string]uint64) (offset uint64, given bool) {
+	if len(offsets) == 0 {
+		return 0, false
+	}
+	var name [engine.NameBytesMax + len("/4294967295")]byte
+	offset, given = offsets[string(e.appendPosition(name[:0]))]
+	return offset, given
+}
+
+// Topic is the topic that the input reads, or nil for a pattern.
+func (in *Input) Topic() *engine.Topic {
+	if in.pattern != nil {
+		return nil
+	}
+	return in.topics[0]
+}
+
+// Topics are the one topic of the input, or those that matched its pattern when it was made.
+func (in *Input) Topics() []*engine.Topic { return in.topics }
+
+// topicByID returns one of Topics, or nil.
+func (in *Input) topicByID(id uint32) *engine.Topic {
+	i, found := slices.BinarySearchFunc(in.topics, id, func(t *engine.Topic, id uint32) int {
+		return cmp.Compare(t.ID(), id)
+	})
+	if !found {
+		return nil
+	}
+	return in.topics[i]
+}
+
+// partition returns one that the input reads, even if its topic has been deleted since.
+func (in *Input) partition(s record.Stream) *engine.Partition {
+	return in.topicByID(s.Topic).Partition(s.Partition)
+}
 
 // GroupPartitions are those in which the input begins at a group's committed offset. Each needs a call of SeekGroup.
 func (in *Input) GroupPartitions() (list []*engine.Partition) {
 	for _, e := range in.extents {
 		if e.committed && in.source.Group != "" {
-			list = append(list, in.topic.Partition(e.stream.Partition))
+			list = append(list, in.partition(e.stream))
 		}
 	}
 	return list
@@ -84,7 +144,10 @@ func (in *Input) GroupPartitions() (list []*engine.Partition) {
 
 // SeekGroup begins p at what the group has committed there. It must be called on the loop that owns p.
 func (in *Input) SeekGroup(p *engine.Partition) {
-	s := &in.extents[p.Stream().Partition-in.extents[0].stream.Partition]
+	i, _ := slices.BinarySearchFunc(in.extents, p.Stream(), func(e extent, s record.Stream) int {
+		return cmp.Or(cmp.Compare(e.stream.Topic, s.Topic), cmp.Compare(e.stream.Partition, s.Partition))
+	})
+	s := &in.extents[i]
 	if committed, has := p.Committed([]byte(in.source.Group)); has && committed > s.first {
 		s.first, s.next = committed, committed
 		s.end = max(s.end, committed)
@@ -93,7 +156,7 @@ func (in *Input) SeekGroup(p *engine.Partition) {
 
 // ForPipeline is the input as the engine keeps it.
 func (in *Input) ForPipeline() engine.PipelineInput {
-	p := engine.PipelineInput{Topic: in.topic.ID(), All: in.source.Partition == nil}
+	p := engine.PipelineInput{Topic: in.Topic().ID(), All: in.source.Partition == nil}
 	if !p.All {
 		p.Partition = *in.source.Partition
 	}

@@ -1,6 +1,7 @@
 package eval
 
 import (
+	"cmp"
 	"strconv"
 
 	"ayder/query"
@@ -12,7 +13,10 @@ type joinEvaluation struct{ request *query.JoinRequest }
 // (next_offsets), and the earliest message that may still be unmatched (resume_offsets).
 func ParseJoin(body []byte) (Evaluation, error) {
 	q, err := query.ParseJoin(body)
-	return joinEvaluation{q}, queryError(err)
+	if err != nil {
+		return nil, queryError(err)
+	}
+	return joinEvaluation{q}, cmp.Or(checkFinite(&q.Left, "left"), checkFinite(&q.Right, "right"))
 }
 
 func (q joinEvaluation) Sources() []*query.Source {
@@ -33,6 +37,13 @@ func (q joinEvaluation) answer(t *Task, w *Worker) ([]byte, error) {
 		return nil, err
 	}
 	scans := [2]*scan{t.scan(0, w), t.scan(1, w)}
+	for _, s := range scans {
+		n := max(1, s.unread())
+		s.pageBytes = min(max(patternPageBytesMin, t.env.stateBytesMax()/4/n), patternPageBytesMax)
+		if err := t.reserve(s.Input, n*(patternMergeBytes+s.pageBytes)); err != nil {
+			return nil, err
+		}
+	}
 	found, err := compiled.Run(t.limits(), scans[0].byTime(compiled.Clock(0)), scans[1].byTime(compiled.Clock(1)))
 	for _, s := range scans {
 		if s.err != nil {
@@ -43,7 +54,7 @@ func (q joinEvaluation) answer(t *Task, w *Worker) ([]byte, error) {
 		return nil, err
 	}
 	w.pool.scanned.Add(uint64(found.Left.Scanned + found.Right.Scanned))
-	b := found.AppendRows(t.beginAnswer())
+	b := t.appendDeleted(found.AppendRows(t.beginAnswer()))
 	b = t.appendPlaces(append(b, `,"next_offsets":`...), found.Left.Next, found.Right.Next)
 	b = t.appendPlaces(append(b, `,"resume_offsets":`...), found.Left.Resume, found.Right.Resume)
 	b = found.AppendStats(append(b, ','))
@@ -55,13 +66,13 @@ func (q joinEvaluation) answer(t *Task, w *Worker) ([]byte, error) {
 }
 
 // appendPlaces appends an offset for each side, or an object of offsets for a side of all partitions.
-func (t *Task) appendPlaces(b []byte, left, right map[uint32]uint64) []byte {
+func (t *Task) appendPlaces(b []byte, left, right map[query.PartitionKey]uint64) []byte {
 	b = t.Inputs[0].appendPlace(append(b, `{"left":`...), left)
 	b = t.Inputs[1].appendPlace(append(b, `,"right":`...), right)
 	return append(b, '}')
 }
 
-func (in *Input) appendPlace(b []byte, next map[uint32]uint64) []byte {
+func (in *Input) appendPlace(b []byte, next map[query.PartitionKey]uint64) []byte {
 	if in.source.Partition == nil {
 		return in.appendNext(b, next)
 	}

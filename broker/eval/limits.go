@@ -27,10 +27,27 @@ const (
 	mergePagesBytes    = 4 << 20   // bytes of messages after which a merge copies no more, over all partitions
 )
 
+// Limits of time ranges.
+const (
+	seekLatenessMs = 60_000          // how far past its end a range is read, unless the source says
+	seekEndRun     = 16              // messages in a row beyond that, which end it
+	seekOvertime   = 5 * time.Second // after its time is up, until an evaluation that still seeks fails
+)
+
+// Memory for each partition of a pattern.
+const (
+	patternExtentBytes  = 160 // its extent, and its offsets in the request and the result
+	patternSearchBytes  = 128 // its cursor in a search, without hits
+	patternMergeBytes   = 448 // its cursor and its offsets in a join, without a page
+	patternPageBytesMin = 384 // its page in a join
+	patternPageBytesMax = 16 << 10
+)
+
 // Limits of searches.
 const (
 	searchChunkMessages = 4096    // messages of a partition that are searched at a time,
 	searchChunkBytes    = 2 << 20 // or as many as have this size on average
+	searchPatternChunk  = 32      // messages that a filter searches at first in each partition of a pattern
 	searchReasonBytes   = 512     // of why a value does not decode: the text may quote it
 )
 

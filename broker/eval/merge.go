@@ -1,6 +1,7 @@
 package eval
 
 import (
+	"cmp"
 	"iter"
 	"math"
 	"slices"
@@ -38,6 +39,7 @@ type pager struct {
 	fill        func(p *scanPage, at *extent, most, bytes int) error
 	clock       query.Clock
 	most, bytes int      // of a page
+	refillBelow int      // messages left in a page; 0: mergeAheadMessages
 	oversized   scanPage // a message that was left out of its page
 	peeked      query.Message
 }
@@ -45,7 +47,7 @@ type pager struct {
 // nextTimes returns the event times of the message at hand and of a few after it; none at the end of the extent.
 func (g *pager) nextTimes(c *mergeCursor) ([]int64, error) {
 	p := &c.page
-	if len(p.messages)-c.i < mergeAheadMessages && c.next < c.end && p.bytesFrom(c.i) < g.bytes {
+	if len(p.messages)-c.i < cmp.Or(g.refillBelow, mergeAheadMessages) && c.next < c.end && p.bytesFrom(c.i) < g.bytes {
 		p.drop(c.i)
 		c.times, c.i = slices.Delete(c.times, 0, c.i), 0
 		if err := g.fill(p, c.extent, g.most, g.bytes); err != nil {
@@ -86,7 +88,7 @@ func (g *pager) get(c *mergeCursor, i int, m *query.Message) (there bool, err er
 		return true, nil
 	}
 	g.oversized.reset()
-	err = g.fill(&g.oversized, &extent{stream: c.stream, next: e.offset, end: e.offset + 1, headers: c.headers}, 1, 1)
+	err = g.fill(&g.oversized, c.between(e.offset, e.offset+1, c.headers), 1, 1)
 	if err != nil || len(g.oversized.messages) == 0 {
 		return false, err
 	}
@@ -103,7 +105,7 @@ func (s *scan) byTime(clock query.Clock) iter.Seq[*query.Message] {
 		}
 		switch {
 		case s.err != nil:
-		case len(s.extents) == 1:
+		case len(s.extents) <= 1:
 			s.all()(yield)
 		default:
 			s.err = s.merge(clock, yield)
@@ -113,12 +115,13 @@ func (s *scan) byTime(clock query.Clock) iter.Seq[*query.Message] {
 
 // merge shows messages until there is none left, or nobody wants one.
 func (s *scan) merge(clock query.Clock, yield func(*query.Message) bool) error {
-	g := &pager{
-		fill: s.fill, clock: clock, most: max(s.turn, mergePageMessages), bytes: mergePagesBytes / len(s.extents),
-	}
+	g := s.newPager(clock)
 	var heap mergeHeap[*mergeCursor]
 	for i := range s.extents {
-		c := &mergeCursor{extent: &s.extents[i], page: scanPage{large: g.bytes}}
+		if s.extents[i].next >= s.extents[i].end {
+			continue
+		}
+		c := s.newCursor(&s.extents[i], g)
 		there, err := g.placeEarliest(c)
 		if err != nil {
 			return err
@@ -141,6 +144,31 @@ func (s *scan) merge(clock query.Clock, yield func(*query.Message) bool) error {
 		heap.moved(c.rank(), there)
 	}
 	return nil
+}
+
+func (s *scan) newPager(clock query.Clock) *pager {
+	g := &pager{fill: s.fill, clock: clock}
+	if s.pattern == nil {
+		g.most, g.bytes = max(s.turn, mergePageMessages), mergePagesBytes/len(s.extents)
+		return g
+	}
+	// A third each for the list of messages, for their bytes, and for the last message, which may go past those. Such a
+	// small page is nearly emptied before it is filled again, or every message would take a read of its own.
+	g.bytes = s.pageBytes / 3
+	g.most = g.bytes / (pageMessageBytes + 8)
+	g.refillBelow = min(max(1, g.most/4), mergeAheadMessages)
+	return g
+}
+
+// newCursor gives the page of a pattern's partition its memory at once, because growing would double it.
+func (s *scan) newCursor(at *extent, g *pager) *mergeCursor {
+	c := &mergeCursor{extent: at, page: scanPage{large: g.bytes}}
+	if s.pattern != nil {
+		most := min(uint64(g.most), at.end-at.next)
+		c.page.bytes, c.page.messages = make([]byte, 0, 2*g.bytes), make([]pageMessage, 0, most)
+		c.times = make([]int64, 0, most)
+	}
+	return c
 }
 
 // placeEarliest ranks the current message by the earliest time among it and the next few. It returns false if there is

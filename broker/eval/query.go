@@ -12,7 +12,10 @@ type queryEvaluation struct{ request *query.QueryRequest }
 // ParseQuery parses a query. Its result says where to continue, which is never past an unscanned message.
 func ParseQuery(body []byte) (Evaluation, error) {
 	q, err := query.ParseQuery(body)
-	return queryEvaluation{q}, queryError(err)
+	if err != nil {
+		return nil, queryError(err)
+	}
+	return queryEvaluation{q}, checkFinite(&q.Source, "source")
 }
 
 func (q queryEvaluation) Sources() []*query.Source { return []*query.Source{&q.request.Source} }
@@ -38,7 +41,7 @@ func (q queryEvaluation) answer(t *Task, w *Worker) ([]byte, error) {
 		return nil, err
 	}
 	w.pool.scanned.Add(uint64(found.Scanned))
-	b := found.AppendJSON(t.beginAnswer())
+	b := t.appendDeleted(found.AppendJSON(t.beginAnswer()))
 	b = append(b, `,"source":`...)
 	b = t.Inputs[0].appendSource(b, found)
 	b = append(b, `,"stats":{"scanned":`...)
@@ -62,7 +65,12 @@ func appendTruncated(b []byte, truncated bool, by string) []byte {
 
 // appendSource appends what was read, and where to go on.
 func (in *Input) appendSource(b []byte, found *query.Result) []byte {
-	b = jsonscan.AppendString(append(b, `{"topic":`...), []byte(in.source.Topic))
+	if in.pattern == nil {
+		b = jsonscan.AppendString(append(b, `{"topic":`...), []byte(in.source.Topic))
+	} else {
+		b = jsonscan.AppendString(append(b, `{"topic":null,"pattern":`...), []byte(in.source.Pattern))
+		b = jsonscan.AppendUintMember(b, "topics", uint64(len(in.topics)))
+	}
 	b = append(b, `,"group":`...)
 	if in.source.Group == "" {
 		b = append(b, "null"...)
@@ -79,7 +87,9 @@ func (in *Input) appendSource(b []byte, found *query.Result) []byte {
 	var remaining uint64
 	if found.Truncated { // else the offsets that are left have no messages
 		for _, e := range in.extents {
-			remaining += e.end - e.resumeOffset(found.Next)
+			if !e.deleted {
+				remaining += e.end - e.resumeOffset(found.Next)
+			}
 		}
 	}
 	b = jsonscan.AppendUintMember(b, "remaining", remaining)
@@ -87,22 +97,30 @@ func (in *Input) appendSource(b []byte, found *query.Result) []byte {
 }
 
 // appendNext appends where to go on in each partition, in the form that a source takes as offsets.
-func (in *Input) appendNext(b []byte, next map[uint32]uint64) []byte {
+func (in *Input) appendNext(b []byte, next map[query.PartitionKey]uint64) []byte {
+	return in.appendOffsets(b, func(i int) uint64 { return in.extents[i].resumeOffset(next) })
+}
+
+// appendOffsets appends an object with an offset for each extent.
+func (in *Input) appendOffsets(b []byte, offset func(extent int) uint64) []byte {
 	b = append(b, '{')
+	empty := len(b)
 	for i := range in.extents {
-		if i > 0 {
+		if in.extents[i].deleted {
+			continue
+		}
+		if len(b) > empty {
 			b = append(b, ',')
 		}
-		e := &in.extents[i]
-		b = append(strconv.AppendUint(append(b, '"'), uint64(e.stream.Partition), 10), '"', ':')
-		b = strconv.AppendUint(b, e.resumeOffset(next), 10)
+		b = append(in.extents[i].appendPosition(append(b, '"')), '"', ':')
+		b = strconv.AppendUint(b, offset(i), 10)
 	}
 	return append(b, '}')
 }
 
 // resumeOffset is where to continue: after the last message scanned, or where the read began.
-func (e *extent) resumeOffset(next map[uint32]uint64) uint64 {
-	if n, ok := next[e.stream.Partition]; ok {
+func (e *extent) resumeOffset(next map[query.PartitionKey]uint64) uint64 {
+	if n, ok := next[query.KeyOfPartition(e.topic, e.stream.Partition)]; ok {
 		return n
 	}
 	return e.first

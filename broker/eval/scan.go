@@ -21,11 +21,13 @@ type extent struct {
 
 	committed bool // first is the group's, if it has committed anything
 	headers   bool // messages are wanted with their headers
+	deleted   bool // with its topic, during the scan of a pattern
 }
 
 // label says in m which partition it is of.
 func (e *extent) label(m *query.Message) {
-	m.Topic, m.TopicName, m.Partition = e.topic, e.name, e.stream.Partition
+	m.Topic, m.TopicName = e.topic, e.name
+	m.Partition = e.stream.Partition
 }
 
 // rankAt is the rank of a message of the extent that has this time.
@@ -36,11 +38,14 @@ func (e *extent) rankAt(ms int64) mergeRank { return mergeRank{ms, e.topic, e.st
 // every node sees the same order.
 type scan struct {
 	*Input
-	engine *engine.Engine
-	reader Reader
-	page   *scanPage
-	pause  func() // called before a page is read, may be nil
-	err    error  // why the messages ended early
+	engine    *engine.Engine
+	reader    Reader
+	page      *scanPage
+	within    *timeRange   // nil: all messages
+	pageBytes int          // of each partition, in the merge of a pattern
+	pause     func()       // called before a page is read, may be nil
+	proceed   func() error // called now and then while it seeks; an error ends the scan
+	err       error        // why the messages ended early
 }
 
 // all yields the messages. Each is valid until the next is asked for.
@@ -88,7 +93,19 @@ func (s *scan) fill(p *scanPage, at *extent, most, mostBytes int) error {
 		s.pause()
 		reader = pausingReader{reader, s.pause}
 	}
-	return p.fill(reader, at, most, mostBytes, func() error { return s.skipDeleted(at) })
+	for had := len(p.messages); ; {
+		err := p.fill(reader, at, most, mostBytes, func() error { return s.skipDeleted(at) })
+		if err != nil || s.within == nil {
+			return err
+		}
+		p.keepWithin(had, *s.within)
+		if len(p.messages) > had || at.next >= at.end {
+			return nil
+		}
+		if err := s.skipTo(at, *s.within); err != nil {
+			return err
+		}
+	}
 }
 
 // pausingReader pauses between the parts of a Read, when it holds nothing of the log. A page whose messages are
@@ -119,15 +136,29 @@ func (r pausingReader) Read(
 // skipDeleted skips ahead to the first retained message if those at next were deleted after the request arrived.
 func (s *scan) skipDeleted(at *extent) error {
 	if s.engine.TopicByID(at.stream.Topic) == nil {
-		return problem.UnknownTopic.With("topic %q was deleted", s.topic.Name())
+		at.next = at.end
+		return s.topicDeleted(at)
 	}
-	floor := s.topic.Partition(at.stream.Partition).Stats().Floor
+	floor := s.partition(at.stream).Stats().Floor
 	if floor <= at.next {
-		return problem.Damaged.With("the message at offset %d of partition %d is missing",
-			at.next, at.stream.Partition)
+		return problem.Damaged.With("the message at offset %d of partition %s is missing",
+			at.next, at.appendPosition(nil))
 	}
 	at.next = min(floor, at.end)
 	return nil
+}
+
+// topicDeleted fails the scan of a topic. That of a pattern goes on with the others, and its result names this one.
+func (s *scan) topicDeleted(at *extent) error {
+	if s.pattern != nil {
+		return nil
+	}
+	return problem.UnknownTopic.With("topic %q was deleted", at.name)
+}
+
+// between is a part of the same partition.
+func (e *extent) between(next, end uint64, headers bool) *extent {
+	return &extent{stream: e.stream, topic: e.topic, name: e.name, next: next, end: end, headers: headers}
 }
 
 // scanPage is messages in memory of their own.

@@ -1,6 +1,7 @@
 package eval
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"strconv"
@@ -37,15 +38,19 @@ func (e searchEvaluation) answer(t *Task, w *Worker) (_ []byte, err error) {
 	}
 	s.expired = t.limits().Expired
 	s.matcher.StopWhen(s.expired)
-	if err := s.begin(); err != nil {
+	// Half of what is left is for hits, whose lists may have twice the room that they need.
+	s.hitsMax = max(1, uint64(t.limits().StateBytes/2/max(1, s.unread())/(2*hitBytes)))
+	if err := cmp.Or(t.reserve(s.Input, len(s.extents)*patternSearchBytes), s.checkOffsets()); err != nil {
 		return nil, err
 	}
+	s.begin()
 	s.out = append(t.beginAnswer(), `"messages":[`...)
 	limit, err := s.run()
 	if err != nil {
 		return nil, err
 	}
 	w.pool.scanned.Add(s.scanned)
+	s.out = t.appendDeleted(append(s.out, ']'))
 	return s.finish(limit), nil
 }
 
@@ -59,8 +64,9 @@ type search struct {
 	matcher   *query.Search
 	backward  bool
 	outputMax int
+	hitsMax   uint64 // of each partition of a pattern
 	expired   func() bool
-	cursors   []*searchCursor
+	cursors   []searchCursor // by extent
 	message   query.Message
 
 	out     []byte
@@ -85,43 +91,63 @@ type hit struct {
 	timeMs int64
 }
 
-// begin narrows the partitions to the request's offsets, clamping any that are out of range.
-func (s *search) begin() error {
-	for _, offsets := range []map[string]uint64{s.request.FromOffsets, s.request.ToOffsets} {
+const hitBytes = 16
+
+func (s *search) checkOffsets() error {
+	for _, offsets := range s.source.AllOffsets() {
+		if s.pattern != nil {
+			if err := s.checkPositions(s.engine, offsets, nil); err != nil {
+				return err
+			}
+			continue
+		}
 		for name := range offsets {
-			if n, _ := strconv.ParseUint(name, 10, 32); n >= uint64(s.topic.Partitions()) {
-				return problem.UnknownPartition.With("topic %q has %d partitions", s.topic.Name(), s.topic.Partitions())
+			if n, _ := strconv.ParseUint(name, 10, 32); n >= uint64(s.Topic().Partitions()) {
+				return problem.UnknownPartition.With(
+					"topic %q has %d partitions", s.source.Topic, s.Topic().Partitions())
 			}
 		}
 	}
+	return nil
+}
+
+// begin narrows the partitions to the request's offsets, clamping any that are out of range.
+func (s *search) begin() {
+	s.cursors = make([]searchCursor, len(s.extents))
 	for i := range s.extents {
-		e := &s.extents[i]
-		name := strconv.Itoa(int(e.stream.Partition))
-		c := &searchCursor{progress: e, floor: e.first, top: e.end, high: e.end, reachedMs: math.MinInt64}
-		if to, given := s.request.ToOffsets[name]; given {
+		e, c := &s.extents[i], &s.cursors[i]
+		*c = searchCursor{progress: e, floor: e.first, top: e.end, high: e.end, reachedMs: math.MinInt64}
+		if to, given := e.positionIn(s.request.ToOffsets); given {
 			c.high = min(max(to, c.floor), c.top)
 		}
-		c.low = min(max(s.request.FromOffsets[name], c.floor), c.high)
+		from, _ := e.positionIn(s.request.FromOffsets)
+		c.low = min(max(from, c.floor), c.high)
 		c.start = c.low
 		if s.backward {
 			c.start, c.reachedMs = c.high, math.MaxInt64
 		}
-		meanBytes := 1 + s.topic.Partition(e.stream.Partition).Stats().Bytes/max(1, c.top-c.floor)
+		st := s.partition(e.stream).Stats()
+		meanBytes := 1 + st.Bytes/max(1, st.Next-st.Floor)
 		c.chunkMax = min(max(1, searchChunkBytes/meanBytes), searchChunkMessages)
-		c.chunk = min(uint64(2+*s.request.Limit/len(s.extents)), c.chunkMax)
+		c.chunk = uint64(2 + *s.request.Limit/len(s.extents))
+		if s.pattern != nil {
+			c.chunkMax = min(c.chunkMax, s.hitsMax)
+			if len(s.request.Filter) > 0 { // or finding the chunks would take longer than searching them
+				c.chunk = max(c.chunk, searchPatternChunk)
+			}
+		}
+		c.chunk = min(c.chunk, c.chunkMax)
 		e.first = c.low
 		e.next = c.low
 		e.end = c.high
-		s.cursors = append(s.cursors, c)
 	}
-	return nil
 }
 
 // run renders matches until there are no more, or returns the name of the limit that stopped it.
 func (s *search) run() (limit string, err error) {
 	var heap mergeHeap[*searchCursor]
-	for _, c := range s.cursors {
-		if c.more() {
+	for i := range s.cursors {
+		if c := &s.cursors[i]; c.more() {
 			heap.push(s.rank(c), c)
 		}
 	}
@@ -168,12 +194,12 @@ func (s *search) rank(c *searchCursor) mergeRank {
 // searchChunk scans a partition's next messages. If it times out first, nothing changes.
 func (s *search) searchChunk(c *searchCursor) error {
 	size := min(c.chunk, c.high-c.low)
-	at := extent{stream: c.progress.stream, next: c.low, headers: s.request.Filter.ReadsHeaders()}
+	at := c.progress.between(c.low, 0, s.request.Filter.ReadsHeaders())
 	if s.backward {
 		at.next = c.high - size
 	}
 	at.end = at.next + size
-	seen, err := s.matchAll(&at)
+	seen, err := s.matchAll(at)
 	if err != nil || at.next < at.end || s.matcher.Stopped() {
 		return err
 	}
@@ -225,7 +251,7 @@ func (s *search) skipHole(c *searchCursor) error {
 // firstIn is the offset of the partition's first message in [from, end), or else end.
 func (s *search) firstIn(c *searchCursor, from, end uint64) (uint64, error) {
 	s.page.reset()
-	err := s.fill(s.page, &extent{stream: c.progress.stream, next: from, end: end}, 1, 1)
+	err := s.fill(s.page, c.progress.between(from, end, false), 1, 1)
 	if len(s.page.messages) == 0 {
 		return end, err
 	}
@@ -242,6 +268,7 @@ type chunkSeen struct {
 // matchAll reads an extent to its end, unless time is up before.
 func (s *search) matchAll(at *extent) (seen chunkSeen, err error) {
 	p := s.page
+	at.label(&s.message)
 	for at.next < at.end && (seen.count == 0 || !s.expired()) {
 		p.reset()
 		if err := s.fill(p, at, scanPageMessages, scanPageBytes); err != nil {

@@ -3,7 +3,6 @@ package eval
 import (
 	"encoding/base64"
 	"fmt"
-	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -18,8 +17,8 @@ import (
 func (s *search) render(c *searchCursor, offset uint64) error {
 	p, m := s.page, &s.message
 	p.reset()
-	at := extent{stream: c.progress.stream, next: offset, end: offset + 1, headers: true}
-	if err := s.fill(p, &at, 1, 1); err != nil || len(p.messages) == 0 {
+	at := c.progress.between(offset, offset+1, true)
+	if err := s.fill(p, at, 1, 1); err != nil || len(p.messages) == 0 {
 		return err
 	}
 	p.get(0, m)
@@ -28,8 +27,11 @@ func (s *search) render(c *searchCursor, offset uint64) error {
 	if s.count > 1 {
 		b = append(b, ',')
 	}
-	b = fmt.Appendf(b, `{"offset":%d,"partition":%d,"ts_ms":%d,"size":%d,`,
-		offset, at.stream.Partition, m.TimeMs, len(m.Value))
+	b = fmt.Appendf(b, `{"offset":%d,`, offset)
+	if s.pattern != nil || s.source.TopicField != "" {
+		b = fmt.Appendf(b, `"topic":%q,`, at.name)
+	}
+	b = fmt.Appendf(b, `"partition":%d,"ts_ms":%d,"size":%d,`, at.stream.Partition, m.TimeMs, len(m.Value))
 	shown := cutText(m.Value, *s.request.ValueBytes)
 	b = append(appendBytes(b, "key", m.Key, m.HasKey), ',')
 	b = appendBytes(b, "value", shown, !p.messages[0].null)
@@ -97,16 +99,23 @@ func appendHeaders(b []byte, headers []query.Header) []byte {
 
 // finish appends what the answer covers, and how many messages lie on either side of that.
 func (s *search) finish(limit string) []byte {
-	var froms, tos []byte
-	var older, newer uint64
-	for _, c := range s.cursors {
-		from, to := s.covered(c)
-		froms = fmt.Appendf(froms, `,"%d":%d`, c.progress.stream.Partition, from)
-		tos = fmt.Appendf(tos, `,"%d":%d`, c.progress.stream.Partition, to)
-		older, newer = older+from-c.floor, newer+c.top-to
+	b := jsonscan.AppendUintMember(s.out, "count", uint64(s.count))
+	if s.pattern == nil {
+		b = jsonscan.AppendUintMember(b, "topic_id", uint64(s.Topic().ID()))
+	} else {
+		b = jsonscan.AppendUintMember(b, "topics", uint64(len(s.topics)))
 	}
-	b := strconv.AppendInt(append(s.out, `],"count":`...), int64(s.count), 10)
-	b = fmt.Appendf(b, `,"topic_id":%d,"from_offsets":{%s},"to_offsets":{%s},"older":%d,"newer":%d,"scanned":%d`,
-		s.topic.ID(), froms[1:], tos[1:], older, newer, s.scanned)
+	var older, newer uint64
+	b = s.appendOffsets(append(b, `,"from_offsets":`...), func(i int) uint64 {
+		from, _ := s.covered(&s.cursors[i])
+		older += from - s.cursors[i].floor
+		return from
+	})
+	b = s.appendOffsets(append(b, `,"to_offsets":`...), func(i int) uint64 {
+		_, to := s.covered(&s.cursors[i])
+		newer += s.cursors[i].top - to
+		return to
+	})
+	b = fmt.Appendf(b, `,"older":%d,"newer":%d,"scanned":%d`, older, newer, s.scanned)
 	return appendTruncated(s.matcher.Fields.AppendMembers(b, ""), limit != "", limit)
 }

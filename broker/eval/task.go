@@ -37,6 +37,7 @@ type Task struct {
 	resumed  int64  // when the last pause ended
 	produced uint64 // producers are at work if they have brought more messages than this
 	reportAt int64
+	reserved int // bytes for the partitions of patterns
 }
 
 // Run evaluates the task until ctx ends and returns the answer as JSON. A bug fails the request, not the process,
@@ -54,6 +55,15 @@ func (t *Task) Run(ctx context.Context, env *Env, w *Worker) (answer []byte, err
 	t.resumed = netpoll.Now()
 	t.produced = env.Produced()
 	t.reportAt = t.Began + int64(queryProgressEvery)
+	for i := range t.Inputs {
+		in := &t.Inputs[i]
+		if err := t.reserve(in, len(in.extents)*patternExtentBytes); err != nil {
+			return nil, err
+		}
+		if err := in.SeekTimes(env.Engine, w.Reader(), t.proceed); err != nil {
+			return nil, err
+		}
+	}
 	if answer, err = t.answer(t, w); err != nil {
 		return nil, queryError(err)
 	}
@@ -73,17 +83,43 @@ func (e *Env) stateBytesMax() int {
 func (e *Env) outputBytesMax() int { return min(queryOutputMax, e.Memory.Share(4*queryOutputMax)) }
 
 func (t *Task) limits() query.Limits {
-	return query.Limits{StateBytes: t.env.stateBytesMax(), OutputBytes: t.env.outputBytesMax(), Expired: func() bool {
+	expired := func() bool {
 		t.pause() // here too, because one page may take long to decode
 		return t.ctx.Err() != nil || netpoll.Now()-t.Began >= int64(t.Timeout)
-	}}
+	}
+	return query.Limits{
+		StateBytes: t.env.stateBytesMax() - t.reserved, OutputBytes: t.env.outputBytesMax(), Expired: expired,
+		TopicName: t.topicName,
+	}
+}
+
+func (t *Task) topicName(id uint32) string {
+	for i := range t.Inputs {
+		if topic := t.Inputs[i].topicByID(id); topic != nil {
+			return topic.Name()
+		}
+	}
+	return ""
+}
+
+// proceed is asked while the task seeks. It has no result to return then, so it gets some more time.
+func (t *Task) proceed() error {
+	t.pause()
+	if t.ctx.Err() != nil || netpoll.Now()-t.Began >= int64(t.Timeout+seekOvertime) {
+		return problem.BadQuery.With("finding the messages of the time range exceeds the time limit; raise timeout_ms")
+	}
+	return nil
 }
 
 func (t *Task) scan(source int, w *Worker) *scan {
-	return &scan{
+	s := &scan{
 		Input: &t.Inputs[source], engine: t.env.Engine, reader: w.readers[source], page: &w.pages[source],
-		pause: t.pause,
+		pause: t.pause, proceed: t.proceed,
 	}
+	if times := s.times(); times != allTimes {
+		s.within = &times
+	}
+	return s
 }
 
 // format makes the format that a source asks for; name is what the request calls the source.
@@ -123,6 +159,14 @@ func (t *Task) report() {
 		scanned, total = scanned+read, total+all
 	}
 	t.Progress(scanned, total)
+}
+
+// checkFinite refuses what only a pipeline's source may have; path is where in the request it is.
+func checkFinite(s *query.Source, path string) error {
+	if s.Start != "" {
+		return problem.BadQuery.With("%s.start applies only to pipelines; give from_ts_ms or offsets", path)
+	}
+	return nil
 }
 
 // queryError converts an evaluation's error to the one that the client gets.

@@ -34,6 +34,9 @@ type Options struct {
 	ItemsMax    int // elements of all slices and maps together: each takes more memory than its text
 	KeyBytesMax int // length of a map's key
 
+	// OffsetsMax, unless 0, limits the elements of all maps of uint64 in place of ItemsMax. They take little memory.
+	OffsetsMax int
+
 	// Pedantic refuses a key that occurs twice in a map, where otherwise the last one counts, and null in place of the
 	// body or of an array element other than a struct.
 	Pedantic bool
@@ -67,8 +70,9 @@ func (o Options) Decode(body []byte, into any) error {
 // decoder walks along a Go type. The text that its methods get is one valid JSON value without white space around it.
 type decoder struct {
 	Options
-	scan  jsonscan.Scanner
-	items int
+	scan    jsonscan.Scanner
+	items   int
+	offsets int
 }
 
 func exceeds(n, limit int) bool { return limit > 0 && n > limit }
@@ -77,6 +81,14 @@ func (d *decoder) countItem() error {
 	d.items++
 	if exceeds(d.items, d.ItemsMax) {
 		return fmt.Errorf("brings the request to more than %d items", d.ItemsMax)
+	}
+	return nil
+}
+
+func (d *decoder) countOffset() error {
+	d.offsets++
+	if exceeds(d.offsets, d.OffsetsMax) {
+		return fmt.Errorf("brings the request to more than %d offsets", d.OffsetsMax)
 	}
 	return nil
 }
@@ -132,11 +144,15 @@ func (d *decoder) object(text []byte, v reflect.Value, depth int) error {
 // table reads a map.
 func (d *decoder) table(text []byte, v reflect.Value, depth int) error {
 	v.Set(reflect.MakeMap(v.Type()))
+	count := d.countItem
+	if d.OffsetsMax > 0 && v.Type().Elem().Kind() == reflect.Uint64 {
+		count = d.countOffset
+	}
 	return d.members(text, func(name, value []byte) error {
 		if exceeds(len(name), d.KeyBytesMax) {
 			return fmt.Errorf("has a name that is longer than %d bytes", d.KeyBytesMax)
 		}
-		if err := d.countItem(); err != nil {
+		if err := count(); err != nil {
 			return err
 		}
 		key, element := reflect.ValueOf(string(name)), reflect.New(v.Type().Elem()).Elem()

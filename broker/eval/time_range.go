@@ -1,0 +1,130 @@
+package eval
+
+import (
+	"math"
+
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+// timeRange is the timestamps that a source reads: from fromMs, and before toMs.
+//
+// Timestamps need not be in order. The log's index still finds the first message of a range exactly, because it knows
+// which messages are newer than their frames. Nothing tells it how late an old one may be stored, so the end is where
+// a partition has evidently moved on: at seekEndRun messages in a row that are past the range by the allowed lateness,
+// both by their timestamps and by when they were stored. So a clock that is ahead cannot end a range, nor can a few
+// wrong times in an import.
+type timeRange struct{ fromMs, toMs uint64 }
+
+var allTimes = timeRange{0, math.MaxUint64}
+
+func (r timeRange) has(ms uint64) bool {
+	return ms >= r.fromMs && (ms < r.toMs || r.toMs == allTimes.toMs)
+}
+
+func (in *Input) times() timeRange {
+	r := allTimes
+	if ms := in.source.FromTsMs; ms != nil {
+		r.fromMs = *ms
+	}
+	if ms := in.source.ToTsMs; ms != nil {
+		r.toMs = *ms
+	}
+	return r
+}
+
+// SeekTimes narrows each partition to the source's time range. It blocks, and gives up when proceed returns an error.
+func (in *Input) SeekTimes(e *engine.Engine, r Reader, proceed func() error) (err error) {
+	s := scan{Input: in, engine: e, reader: r, proceed: proceed}
+	times := in.times()
+	for i := 0; i < len(in.extents) && times != allTimes && err == nil; i++ {
+		at := &in.extents[i]
+		if times.fromMs > 0 {
+			err = s.skipTo(at, timeRange{times.fromMs, allTimes.toMs})
+			at.first = at.next
+		}
+		if err == nil && times.toMs <= math.MaxInt64 {
+			at.end, err = s.seekEnd(at, times.toMs+in.latenessMs())
+		}
+	}
+	return err
+}
+
+func (in *Input) latenessMs() uint64 {
+	if ms := in.source.AllowedLatenessMs; ms != nil {
+		return uint64(*ms)
+	}
+	return seekLatenessMs
+}
+
+// skipTo moves on to the next message in a range, or to the end.
+func (s *scan) skipTo(at *extent, times timeRange) (err error) {
+	at.next, err = s.seek(at, times.fromMs, func(_, timeMs, _ uint64) bool { return times.has(timeMs) })
+	return err
+}
+
+// seekEnd returns where the partition has moved past a time, else the extent's end.
+func (s *scan) seekEnd(at *extent, pastMs uint64) (uint64, error) {
+	var first, run uint64
+	last, err := s.seek(at, pastMs, func(offset, timeMs, storedMs uint64) bool {
+		if min(timeMs, storedMs) < pastMs {
+			run = 0
+			return false
+		}
+		run++
+		if run == 1 {
+			first = offset
+		}
+		return run == seekEndRun
+	})
+	if last == at.end {
+		return at.end, err
+	}
+	return first, err
+}
+
+// seek returns the offset of the first message from at.next on that is wanted, else at.end. Those before sinceMs may be
+// passed over. storedMs is 0 in a rocket topic, which has no frames.
+func (s *scan) seek(at *extent, sinceMs uint64, wanted func(offset, timeMs, storedMs uint64) bool) (uint64, error) {
+	var m record.Record
+	found, left := at.end, 0
+	for from := at.next; from < at.end && found == at.end && left == 0; {
+		if err := s.proceed(); err != nil {
+			return at.end, err
+		}
+		left = scanPauseSections
+		next, err := s.reader.ReadSince(at.stream, from, at.end, sinceMs, func(sec record.Section) bool {
+			it, offset := sec.Records(), max(from, sec.Base)
+			for it.Skip(int(offset - sec.Base)); offset < at.end && it.Read(&m); offset++ {
+				if wanted(offset, m.TimeMs, sec.FrameMs) {
+					found = offset
+					return false
+				}
+			}
+			left--
+			return left > 0
+		})
+		if err != nil && s.engine.TopicByID(at.stream.Topic) == nil {
+			return at.end, s.topicDeleted(at)
+		} else if err != nil {
+			return at.end, problem.Damaged.With("%v", err)
+		}
+		from = next
+	}
+	return found, nil
+}
+
+// keepWithin takes those messages from the i-th on out of the page that are not in a range.
+func (p *scanPage) keepWithin(i int, times timeRange) {
+	if i == len(p.messages) {
+		return
+	}
+	kept, end := p.messages[:i], p.messages[i].key
+	for _, m := range p.messages[i:] {
+		if times.has(m.timeMs) {
+			kept, end = append(kept, m), m.end
+		}
+	}
+	p.messages, p.bytes = kept, p.bytes[:end]
+}
