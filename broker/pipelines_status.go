@@ -73,7 +73,7 @@ func (r *pipelines) status(of *engine.Pipeline) PipelineStatus {
 			if t == nil {
 				continue
 			}
-			st, next := t.Partition(stream.Partition).Stats(), of.Position(&s.Progress, uint8(i), stream.Partition)
+			st, next := t.Partition(stream.Partition).Stats(), of.Position(&s.Progress, uint8(i), 0, stream.Partition)
 			s.Lag += st.Next - min(st.Next, max(next, st.Floor))
 			s.Overtaken += st.Floor - min(st.Floor, next)
 			s.Inputs = append(s.Inputs, InputStatus{i, t.Name(), stream.Partition, next, st.Next})

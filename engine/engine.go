@@ -142,5 +142,8 @@ func (e *Engine) EmptyShard() *Shard { return newShard(e, len(e.shards)) }
 // ShardOf returns the number of the shard that owns a partition. Neighbouring partitions, and
 // the first partitions of neighbouring topics, fall on different shards.
 func (e *Engine) ShardOf(s record.Stream) int {
+	if IsJournal(s) {
+		s.Topic = 0 // see Pipeline.Journal
+	}
 	return int((uint64(s.Topic) + uint64(s.Partition)) % uint64(len(e.shards)))
 }

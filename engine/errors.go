@@ -1,6 +1,9 @@
 package engine
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+)
 
 // Errors that a client's request can cause. Package api gives each its status and text.
 var (
@@ -39,15 +42,17 @@ var (
 	ErrPipelineLimit  = errors.New("pipeline limit reached: 1000 pipelines, or 64 MiB of definitions")
 	ErrPipelineState  = errors.New(
 		"pipeline state is too large: the limits are 4 MiB per pipeline and 512 MiB in total")
-	errPipelineJournal = errors.New("this pipeline step must include its state")
-	errNotSealed       = errors.New("a pipeline must read and write sealed topics")
-	ErrNoPipeline      = errors.New("the pipeline does not exist")
-	errStale           = errors.New("the step does not continue from the pipeline's position")
-	ErrQueueLimit      = errors.New("queue group limit reached: 256 per topic, 10000 in total")
-	ErrJobMemory       = errors.New("the group has too many jobs to keep their keys in memory")
-	ErrCompaction      = errors.New("invalid compaction settings")
-	ErrCompactRocket   = errors.New("a rocket topic keeps its messages in memory only, and cannot be compacted")
-	ErrSubjectLimit    = errors.New("limit reached: 10000 subjects, 1000 versions of one, or 100000 of all; " +
+	errPipelineStarts      = fmt.Errorf("%w, or a pattern that starts in over 200,000 partitions", ErrPipelineLimit)
+	errPipelineDeadLetters = fmt.Errorf("%w, and so for its dead letters", ErrPipelineInputs)
+	errPipelineJournal     = errors.New("this pipeline step must include its state")
+	errNotSealed           = errors.New("a pipeline must read and write sealed topics")
+	ErrNoPipeline          = errors.New("the pipeline does not exist")
+	errStale               = errors.New("the step does not continue from the pipeline's position")
+	ErrQueueLimit          = errors.New("queue group limit reached: 256 per topic, 10000 in total")
+	ErrJobMemory           = errors.New("the group has too many jobs to keep their keys in memory")
+	ErrCompaction          = errors.New("invalid compaction settings")
+	ErrCompactRocket       = errors.New("a rocket topic keeps its messages in memory only, and cannot be compacted")
+	ErrSubjectLimit        = errors.New("limit reached: 10000 subjects, 1000 versions of one, or 100000 of all; " +
 		"the last quarter is for tokens without a prefix")
 	ErrSchemaLimit = errors.New("schema limit reached: 10000 schemas, or 64 MiB in total")
 )

@@ -98,6 +98,10 @@ func createPipeline(name string, start uint64) func(*world) {
 	return func(w *world) { w.coordinator().Pipelines().Create(w.opener(), spec) }
 }
 
+func updatePipeline(name string, u PipelineUpdate) func(*world) {
+	return func(w *world) { w.coordinator().Pipelines().Update(w.opener(), []byte(name), u) }
+}
+
 func stepPipeline(n uint64) func(*world) {
 	step := PipelineStep{Number: n, PipelineRead: PipelineRead{Pages: []PipelinePage{{From: n, To: n + 1}}}}
 	return func(w *world) { w.step(w.e.PipelineByID(1), step) }
@@ -397,6 +401,8 @@ var kindCases = map[*stateKind]kindCase{
 	&pipelineKind: {
 		steps: []func(*world){
 			createPipeline("p", 0),
+			updatePipeline("p", PipelineUpdate{Paused: true}),
+			updatePipeline("p", PipelineUpdate{Text: []byte("other"), Creator: PipelineCreator{"a", "a."}}),
 			func(w *world) { w.coordinator().Pipelines().Delete(w.opener(), []byte("p")) },
 			createPipeline("p", 2),
 		},

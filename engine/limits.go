@@ -84,6 +84,7 @@ const (
 	PipelineInputsMax  = 2                      // what a join reads
 	PipelineTextMax    = 1 << 20                // bytes of what one does
 	pipelineTextsMax   = 64 << 20               // of all together
+	PipelineStartsMax  = 200_000                // start positions of one pattern: a command of a few megabytes
 	PipelinePagesMax   = 2 * TopicPartitionsMax // that one step reads
 	PipelineJournalMax = 64                     // steps whose pages are read again at most when one goes on elsewhere
 	PipelineStateMax   = 4 << 20                // bytes that its query may remember

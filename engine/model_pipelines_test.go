@@ -240,7 +240,7 @@ func (m *model) checkPipelines() {
 					at = max(at, other.To)
 				}
 			}
-			if got := p.Position(&g, 0, pg.Partition); got != at {
+			if got := p.Position(&g, 0, 0, pg.Partition); got != at {
 				m.fail("pipeline %s: partition %d is read to %d, want %d", name, pg.Partition, got, at)
 			}
 		}

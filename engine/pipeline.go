@@ -1,15 +1,11 @@
 package engine
 
 import (
-	"bytes"
-	"encoding/binary"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 
-	"ayder/internal/codec"
 	"ayder/internal/record"
 )
 
@@ -18,6 +14,7 @@ var pipelineKind = stateKind{
 	sections: []handler{
 		inCatalogue(record.SectionPipelineCreate, (*Engine).applyPipelineCreate, (*Salvager).preparePipeline),
 		inCatalogue(record.SectionPipelineDelete, (*Engine).applyPipelineDelete, needsNothing),
+		inCatalogue(record.SectionPipelineUpdate, (*Engine).applyPipelineUpdate, needsNothing),
 	},
 	rollback:    onlyOnCatalogueShard(func(e *Engine) { e.pipelines.pending = pendingPipelines{} }),
 	dropDeleted: nothingToDrop,
@@ -26,76 +23,8 @@ var pipelineKind = stateKind{
 	repair:      repair{reserve: (*Salvager).reserveForPipelines, giveUp: nothingToGiveUp},
 }
 
-// PipelineInput is one input of a pipeline.
-type PipelineInput struct {
-	Topic     uint32
-	Partition uint32 // where it is not All
-	All       bool   // all partitions, those to come included
-	// Start is where reading begins: in partitions 0, 1, … with All, else in Partition alone. Others begin at 0.
-	Start []uint64
-}
-
-// start is where reading of a partition begins.
-func (in *PipelineInput) start(partition uint32) uint64 {
-	if !in.All {
-		return in.Start[0]
-	}
-	if int(partition) < len(in.Start) {
-		return in.Start[partition]
-	}
-	return 0
-}
-
-// reads reports whether a partition is part of the input.
-func (in *PipelineInput) reads(partition uint32) bool { return in.All || in.Partition == partition }
-
-// PipelineSpec defines a pipeline.
-//
-// Topics are bound by id at creation, so a later topic with the same name is not used. The start offsets are fixed then
-// too, so a pipeline that has not taken a step yet starts at the same place on every node.
-type PipelineSpec struct {
-	Name   string // ValidName
-	Text   []byte // what it does, for those who run it
-	Into   record.Stream
-	Inputs []PipelineInput // one, or two of a join
-}
-
-// Reads reports whether s is part of an input.
-func (p *PipelineSpec) Reads(s record.Stream) bool {
-	return slices.ContainsFunc(p.Inputs, func(in PipelineInput) bool {
-		return in.Topic == s.Topic && in.reads(s.Partition)
-	})
-}
-
-// same reports whether two specifications ask for the same, wherever they begin.
-func (p *PipelineSpec) same(q *PipelineSpec) bool {
-	return p.Name == q.Name && p.Into == q.Into && bytes.Equal(p.Text, q.Text) &&
-		slices.EqualFunc(p.Inputs, q.Inputs, func(a, b PipelineInput) bool {
-			return a.Topic == b.Topic && a.All == b.All && a.Partition == b.Partition
-		})
-}
-
-func (p *PipelineSpec) validate() error {
-	switch {
-	case !ValidName(p.Name):
-		return ErrPipelineName
-	case len(p.Text) < 1 || len(p.Text) > PipelineTextMax:
-		return ErrPipelineText
-	case p.Into.Topic == 0 || len(p.Inputs) < 1 || len(p.Inputs) > PipelineInputsMax:
-		return ErrPipelineInputs
-	}
-	for i := range p.Inputs {
-		in := &p.Inputs[i]
-		if in.Topic == 0 || in.Topic == p.Into.Topic || len(in.Start) > TopicPartitionsMax ||
-			(!in.All && len(in.Start) != 1) || (in.All && in.Partition != 0) {
-			return ErrPipelineInputs
-		}
-	}
-	return nil
-}
-
-// Pipeline is a continuous query that writes its rows into one partition. It never changes and may be used from any
-// goroutine.
+// Pipeline is a continuous query that writes its rows into one partition. It is immutable and may be used from any
+// goroutine; an update makes another Pipeline with the same id.
 //
 // The engine does not understand queries or rows. It keeps only what must be the same on every node: the list of
 // pipelines (here) and their progress (pipeline_steps.go). The caller reads the input, evaluates it and submits steps.
@@ -115,7 +44,7 @@ func (p *Pipeline) ID() uint32 { return p.id }
 // Created is the index of the frame that created it.
 func (p *Pipeline) Created() uint64 { return p.created }
 
-// Spec is what it was created with; the caller must not change what it refers to.
+// Spec is its definition; the caller must not change what it refers to.
 func (p *Pipeline) Spec() *PipelineSpec { return &p.spec }
 
 // pipelineList is an immutable snapshot of all pipelines.
@@ -124,7 +53,7 @@ func (p *Pipeline) Spec() *PipelineSpec { return &p.spec }
 type pipelineList struct {
 	all   []*Pipeline // by rising ids
 	last  uint32      // the highest id that was given
-	bytes int         // of all texts
+	bytes int         // of all specifications: see PipelineSpec.bytes
 }
 
 func (l *pipelineList) get(id uint32) *Pipeline {
@@ -151,13 +80,20 @@ func (l *pipelineList) deleted(id uint32) bool { return id != 0 && id <= l.last 
 
 // with is the list with one more.
 func (l *pipelineList) with(p *Pipeline) *pipelineList {
-	return &pipelineList{all: append(slices.Clip(l.all), p), last: p.id, bytes: l.bytes + len(p.spec.Text)}
+	return &pipelineList{all: append(slices.Clip(l.all), p), last: p.id, bytes: l.bytes + p.spec.bytes()}
+}
+
+// replacing is the list with p in the place of old.
+func (l *pipelineList) replacing(old, p *Pipeline) *pipelineList {
+	all := slices.Clone(l.all)
+	all[slices.Index(all, old)] = p
+	return &pipelineList{all: all, last: l.last, bytes: l.bytes - old.spec.bytes() + p.spec.bytes()}
 }
 
 // without is the list with one less.
 func (l *pipelineList) without(p *Pipeline) *pipelineList {
 	kept := slices.DeleteFunc(slices.Clone(l.all), func(q *Pipeline) bool { return q == p })
-	return &pipelineList{all: kept, last: l.last, bytes: l.bytes - len(p.spec.Text)}
+	return &pipelineList{all: kept, last: l.last, bytes: l.bytes - p.spec.bytes()}
 }
 
 // Pipelines is the list of pipelines. It is written by the catalogue's shard, or by recovery.
@@ -182,7 +118,8 @@ func (s *Shard) Pipelines() *Pipelines {
 type pendingPipelines struct {
 	creating map[string]*record.Batch
 	deleting map[string]*record.Batch
-	bytes    int // of the texts
+	updating map[string]pendingUpdate
+	bytes    int // that they add to the list's
 }
 
 var noPipelines = &pipelineList{}
@@ -227,7 +164,7 @@ func (ps *Pipelines) Create(open Opener, spec *PipelineSpec) (Change, error) {
 	}
 	n := len(f.creating)
 	if len(list.all)+n >= PipelinesMax || list.last > pipelineIDMax-uint32(n)-1 ||
-		list.bytes+f.bytes+len(spec.Text) > pipelineTextsMax {
+		list.bytes+f.bytes+spec.bytes() > pipelineTextsMax {
 		return Change{}, ErrPipelineLimit
 	}
 	body := spec.appendTo(nil)
@@ -237,32 +174,29 @@ func (ps *Pipelines) Create(open Opener, spec *PipelineSpec) (Change, error) {
 	}
 	id := list.last + uint32(len(f.creating)) + 1
 	b.AppendCommand(record.SectionPipelineCreate, record.Stream{}, uint64(id), body)
-	f.bytes += len(spec.Text)
+	f.bytes += spec.bytes()
 	f.creating = withPending(f.creating, spec.Name, b)
 	return Change{Made: b}, nil
 }
 
 // checkPipelineTopics reports whether the topics are such that a pipeline can be between them.
 func (e *Engine) checkPipelineTopics(spec *PipelineSpec) error {
-	into := e.TopicByID(spec.Into.Topic)
-	switch {
-	case into == nil:
-		return ErrNoTopic
-	case into.Partition(spec.Into.Partition) == nil:
-		return ErrNoPartition
-	case into.Mode() != Sealed:
-		return errNotSealed
-	}
-	for i := range spec.Inputs {
-		in := &spec.Inputs[i]
-		switch t := e.TopicByID(in.Topic); {
-		case t == nil:
-			return ErrNoTopic
-		case !in.All && t.Partition(in.Partition) == nil:
-			return ErrNoPartition
-		case t.Mode() != Sealed:
-			return errNotSealed
+	for _, s := range spec.namedStreams() {
+		if err := e.checkPipelineStream(s); err != nil {
+			return err
 		}
+	}
+	return nil
+}
+
+func (e *Engine) checkPipelineStream(s record.Stream) error {
+	switch t := e.TopicByID(s.Topic); {
+	case t == nil:
+		return ErrNoTopic
+	case t.Partition(s.Partition) == nil:
+		return ErrNoPartition
+	case t.Mode() != Sealed:
+		return errNotSealed
 	}
 	return nil
 }
@@ -291,14 +225,17 @@ func (f *pendingPipelines) batchOf(name string) *record.Batch {
 	if b := f.creating[name]; b != nil {
 		return b
 	}
-	return f.deleting[name]
+	if b := f.deleting[name]; b != nil {
+		return b
+	}
+	return f.updating[name].batch
 }
 
-func withPending(m map[string]*record.Batch, name string, b *record.Batch) map[string]*record.Batch {
+func withPending[T any](m map[string]T, name string, change T) map[string]T {
 	if m == nil {
-		m = make(map[string]*record.Batch)
+		m = make(map[string]T)
 	}
-	m[name] = b
+	m[name] = change
 	return m
 }
 
@@ -321,7 +258,7 @@ func (e *Engine) applyPipelineCreate(sec section) error {
 	ps.asOf = sec.index
 	if fl := &ps.pending; fl.creating[p.spec.Name] != nil {
 		delete(fl.creating, p.spec.Name)
-		fl.bytes -= len(p.spec.Text)
+		fl.bytes -= p.spec.bytes()
 	}
 	return nil
 }
@@ -353,68 +290,4 @@ func (e *Engine) applyPipelineDelete(sec section) error {
 	delete(ps.pending.deleting, p.spec.Name)
 	e.deletions.Add(1)
 	return nil
-}
-
-const (
-	pipelineVersion   = 1
-	pipelineHeadBytes = 16 // a specification without its parts
-)
-
-// appendTo encodes a specification as docs/FORMAT.md specifies.
-func (p *PipelineSpec) appendTo(dst []byte) []byte {
-	le := binary.LittleEndian
-	dst = append(dst, pipelineVersion, byte(len(p.Inputs)), byte(len(p.Name)), 0)
-	dst = le.AppendUint32(dst, uint32(len(p.Text)))
-	dst = le.AppendUint32(dst, p.Into.Topic)
-	dst = le.AppendUint32(dst, p.Into.Partition)
-	dst = append(dst, p.Name...)
-	for i := range p.Inputs {
-		in := &p.Inputs[i]
-		all := byte(0)
-		if in.All {
-			all = 1
-		}
-		dst = le.AppendUint32(dst, in.Topic)
-		dst = le.AppendUint32(dst, in.Partition)
-		dst = le.AppendUint16(append(dst, all, 0), uint16(len(in.Start)))
-		for _, offset := range in.Start {
-			dst = le.AppendUint64(dst, offset)
-		}
-	}
-	return append(dst, p.Text...)
-}
-
-// readPipeline decodes all of b, copied, and checks that there may be such a pipeline.
-func readPipeline(id, created uint64, b []byte) (*Pipeline, error) {
-	d := codec.NewReader(b)
-	head := codec.NewReader(d.Bytes(pipelineHeadBytes))
-	version := head.Uint8()
-	inputs := head.Uint8()
-	name := head.Uint8()
-	zero := head.Uint8()
-	text := head.Uint32()
-	p := &Pipeline{id: uint32(id), created: created}
-	p.spec.Into = record.Stream{Topic: head.Uint32(), Partition: head.Uint32()}
-	p.spec.Name = strings.Clone(string(d.Bytes(uint64(name))))
-	for range inputs {
-		zero |= p.spec.readInput(&d)
-	}
-	p.spec.Text = bytes.Clone(d.Bytes(uint64(text)))
-	if !d.Done() || version != pipelineVersion || zero != 0 || id < 1 || id > pipelineIDMax {
-		return nil, fmt.Errorf("pipeline %d in %d bytes: %w", id, len(b), record.ErrMalformed)
-	}
-	return p, p.spec.validate()
-}
-
-// readInput decodes an input; what it returns must be zero.
-func (p *PipelineSpec) readInput(d *codec.Reader) (zero byte) {
-	in := PipelineInput{Topic: d.Uint32(), Partition: d.Uint32()}
-	all := d.Uint8()
-	zero = d.Uint8() | all&^1
-	in.All = all == 1
-	for range d.Uint16() {
-		in.Start = append(in.Start, d.Uint64())
-	}
-	p.Inputs = append(p.Inputs, in)
-	return zero
 }

@@ -56,7 +56,8 @@ func (v *Salvager) reservePipelineIDs() error {
 func (v *Salvager) passed(p *Pipeline) (all []PipelinePosition) {
 	for source, in := range p.spec.Inputs {
 		for i, offset := range in.Start {
-			all = append(all, PipelinePosition{uint8(source), in.Partition + uint32(i), offset})
+			at := PipelinePosition{Source: uint8(source), Partition: in.Partition + uint32(i), Offset: offset}
+			all = append(all, at)
 		}
 	}
 	if st := v.shards[v.ShardOf(p.spec.Into)].steps.pipelines[p.id]; st != nil {

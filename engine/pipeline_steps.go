@@ -26,7 +26,8 @@ var stepKind = stateKind{
 
 // PipelinePage is a range of offsets in one input partition.
 type PipelinePage struct {
-	Source    uint8 // which input
+	Source    uint8  // which input
+	Topic     uint32 // 0 unless the input is a pattern
 	Partition uint32
 	From, To  uint64 // To is the first offset after it
 }
@@ -34,8 +35,10 @@ type PipelinePage struct {
 // PipelinePosition is how far an input partition has been read.
 type PipelinePosition struct {
 	Source    uint8
+	Topic     uint32 // 0 unless the input is a pattern
 	Partition uint32
 	Offset    uint64 // the next one to read
+	Saved     uint64 // Offset when the state was last saved; only in the progress of a journaled pipeline
 }
 
 // PipelineRead is what one step has read.
@@ -44,7 +47,7 @@ type PipelinePosition struct {
 // a replay must again skip any message whose schema was registered later.
 type PipelineRead struct {
 	Schemas uint32         // how many were registered
-	Pages   []PipelinePage // by source and partition, each once; none in a step that only has rows and a state
+	Pages   []PipelinePage // by source, topic and partition, each once; none in a step that only has rows and a state
 }
 
 // PipelineStep is one step of a pipeline.
@@ -63,6 +66,20 @@ type PipelineStep struct {
 	Lost     uint64 // messages of the pages, or of those read again, that were not there any more
 	HasState bool
 	State    []byte // with HasState: what the query remembers after this step; may be empty
+
+	Journaled bool     // instead of HasState; it may have no pages, rows or records. The rest is only for such steps
+	Records   [][]byte // values of records that are appended to the journal, in the same frame
+	Saved     bool     // a save is complete: the positions after this step become Saved, and State and Journal go
+	SavedFrom uint64   // with Saved: the journal's offset of that save's first record, its new floor
+	Summary   PipelineSummary
+}
+
+// PipelineSummary is what the runner reports with a journaled step. The engine only stores it.
+type PipelineSummary struct {
+	Scanned, Skipped, Late  uint64
+	StateBytes, MemoryBytes uint64
+	LatestMs                [PipelineInputsMax]int64
+	Revision                uint32 // of the definition that made the step
 }
 
 // PipelineProgress is a pipeline's applied progress. Its slices must not be modified.
@@ -80,22 +97,33 @@ type PipelineProgress struct {
 	Steps     uint64
 	Rows      uint64 // written
 	Lost      uint64
-	Positions []PipelinePosition // by source and partition; those that a step was made of
+	Positions []PipelinePosition // by source, topic and partition; those that a step was made of
 	State     []byte             // what the query remembered before the journal's first step
 	Journal   []PipelineRead
 	InFlight  int // steps that are not applied yet
+
+	Journaled bool // there has been a journaled step, so no other kind may follow
+	HasSave   bool // if not, the journal's records continue from State and Journal
+	// JournalFirst and JournalNext are the offsets in Pipeline.Journal that are needed to rebuild the state.
+	JournalFirst, JournalNext uint64
+	Summary                   PipelineSummary // of the last step
 }
 
-// Position is where the next page of an input partition begins.
-func (p *Pipeline) Position(g *PipelineProgress, source uint8, partition uint32) uint64 {
-	return p.spec.position(g, source, partition)
+// Position is where the next page of an input partition begins. topic is 0 unless the input is a pattern.
+func (p *Pipeline) Position(g *PipelineProgress, source uint8, topic, partition uint32) uint64 {
+	return p.spec.position(g, source, topic, partition)
 }
 
-func (p *PipelineSpec) position(g *PipelineProgress, source uint8, partition uint32) uint64 {
-	if i, ok := findPosition(g.Positions, source, partition); ok {
+func (p *PipelineSpec) position(g *PipelineProgress, source uint8, topic, partition uint32) uint64 {
+	at := PipelinePosition{Source: source, Topic: topic, Partition: partition}
+	if i, ok := slices.BinarySearchFunc(g.Positions, at, comparePositions); ok {
 		return g.Positions[i].Offset
 	}
-	return p.Inputs[source].start(partition)
+	return p.Inputs[source].start(topic, partition)
+}
+
+func comparePositions(a, b PipelinePosition) int {
+	return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 }
 
 // reads reports whether pages are of the pipeline's inputs, of something each, and in order.
@@ -241,7 +269,7 @@ func (st *pipelineState) admits(e *Engine, pipe *Pipeline, step *PipelineStep) e
 func (st *pipelineState) follows(spec *PipelineSpec, pages []PipelinePage) bool {
 	for i := range pages {
 		page := &pages[i]
-		at := spec.position(&st.applied, page.Source, page.Partition)
+		at := spec.position(&st.applied, page.Source, page.Topic, page.Partition)
 		for j := range st.pending {
 			if f, ok := st.pending[j].of(page.Source, page.Partition); ok {
 				at = f.To
@@ -330,8 +358,8 @@ func (g *PipelineProgress) apply(step *PipelineStep, rows uint32) {
 	g.Rows += uint64(rows)
 	g.Lost += step.Lost
 	g.Journal = append(g.Journal, step.PipelineRead)
-	for i := range step.Pages {
-		at := PipelinePosition{step.Pages[i].Source, step.Pages[i].Partition, step.Pages[i].To}
+	for _, page := range step.Pages {
+		at := PipelinePosition{Source: page.Source, Partition: page.Partition, Offset: page.To}
 		n, ok := findPosition(g.Positions, at.Source, at.Partition)
 		if !ok {
 			g.Positions = slices.Insert(g.Positions, n, at)

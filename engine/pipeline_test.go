@@ -115,12 +115,13 @@ func TestStepsFollowEachOther(t *testing.T) {
 	}
 	w.commit()
 	want("two pages, of which one does not follow", w.step(p,
-		PipelineStep{Number: 3, PipelineRead: pages(PipelinePage{0, 0, 8, 9}, PipelinePage{0, 1, 3, 5})}), errStale)
+		PipelineStep{Number: 3, PipelineRead: pages(PipelinePage{0, 0, 0, 8, 9}, PipelinePage{0, 0, 1, 3, 5})},
+	), errStale)
 	want("the same again, applied", w.step(p, PipelineStep{PipelineRead: page(0, 5, 7)}, "a"), errStale)
 	want("another runner that has seen the first step only",
 		w.step(p, PipelineStep{Number: 1, PipelineRead: page(0, 7, 9)}, "a"), errStale)
 	g := w.progress(p)
-	if g.Steps != 3 || g.Rows != 3 || g.InFlight != 0 || p.Position(&g, 0, 0) != 8 || p.Position(&g, 0, 1) != 4 ||
+	if g.Steps != 3 || g.Rows != 3 || g.InFlight != 0 || p.Position(&g, 0, 0, 0) != 8 || p.Position(&g, 0, 0, 1) != 4 ||
 		len(g.Journal) != 3 {
 		t.Fatalf("%+v", g)
 	}
@@ -129,7 +130,7 @@ func TestStepsFollowEachOther(t *testing.T) {
 	w.commit()
 	now := w.progress(p)
 	if string(now.State) != "s" || len(now.Journal) != 0 || now.Lost != 4 || len(g.Journal) != 3 ||
-		p.Position(&g, 0, 0) != 8 {
+		p.Position(&g, 0, 0, 0) != 8 {
 		t.Fatalf("%+v, and %+v has changed", now, g)
 	}
 	var rows []string
@@ -431,7 +432,7 @@ func TestPipelinesAfterACrashAtEveryFrame(t *testing.T) {
 			continue
 		}
 		g := cut.progress(p)
-		from := p.Position(&g, 0, 1)
+		from := p.Position(&g, 0, 0, 1)
 		if err := cut.step(p, PipelineStep{Number: g.Steps, PipelineRead: page(1, from, from+5)}, "row"); err != nil {
 			t.Fatalf("after %d frames, step %d: %v", n, g.Steps, err)
 		}
@@ -726,7 +727,7 @@ func TestImpossiblePipelinesInACheckpoint(t *testing.T) {
 			t.Fatal(err)
 		}
 		c := capturedProgress{3, record.Stream{Topic: 1}, PipelineProgress{
-			Steps: 2, Positions: []PipelinePosition{{0, 0, 4}, {0, 1, 2}},
+			Steps: 2, Positions: []PipelinePosition{{Offset: 4}, {Partition: 1, Offset: 2}},
 			Journal: []PipelineRead{page(1, 0, 2), page(0, 0, 4)}, State: []byte("s"),
 		}}
 		edit(&c)
@@ -745,7 +746,7 @@ func TestPipelinesAreCapturedAsTheyWere(t *testing.T) {
 	p := w.e.Pipeline([]byte("run"))
 	for i := range 100 {
 		g := w.progress(p)
-		from := p.Position(&g, 0, 0)
+		from := p.Position(&g, 0, 0, 0)
 		if err := w.step(p,
 			PipelineStep{Number: g.Steps, PipelineRead: page(0, from, from+1), HasState: i%7 == 0}); err != nil {
 			t.Fatal(err)

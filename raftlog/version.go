@@ -55,6 +55,9 @@ const (
 
 	FeatureUnchangedHeaders Feature = transport.MinorHeaders // an older leader would push them with the prefix
 	FeatureSignatureHeaders Feature = transport.MinorLogins  // an older leader would push its own beside them
+
+	// FeatureJournals is journaled steps of pipelines, extended specifications and their updates.
+	FeatureJournals Feature = transport.MinorJournals
 )
 
 // AllSupport reports whether f may be written: the last hello of every other member said that it knows it.

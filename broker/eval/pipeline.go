@@ -305,7 +305,7 @@ func (r *Executor) begin() {
 func (r *Executor) cursor(source uint8, partition uint32) *pipeCursor {
 	c := r.sources[source].cursors[partition]
 	if c == nil {
-		at := r.pipe.Position(&r.from, source, partition)
+		at := r.pipe.Position(&r.from, source, 0, partition)
 		stream := record.Stream{Topic: r.pipe.Spec().Inputs[source].Topic, Partition: partition}
 		c = &pipeCursor{source: source, read: at, saved: at, latestMs: noTime}
 		c.extent = &extent{stream: stream, first: at, next: at, headers: r.headers}

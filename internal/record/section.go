@@ -27,6 +27,7 @@ const (
 	SectionPipelineCreate SectionType = 16 // a pipeline comes into being
 	SectionPipelineDelete SectionType = 17 // a pipeline ceases to be
 	SectionPipelineStep   SectionType = 18 // a pipeline has read some messages
+	SectionPipelineUpdate SectionType = 44 // a pipeline is paused or resumed, or gets another definition
 
 	SectionDefinition SectionType = 40 // the definition of a runner is stored or deleted
 
