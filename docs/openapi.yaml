@@ -3986,6 +3986,20 @@ components:
       type: object
       additionalProperties: {type: integer, format: int64}
       description: by field, how many values were numbers compared or joined with text or the reverse, numbers in quotes in a min or max, not numbers in a sum or average, or not times in one of `time_fields`. Text with digits that is compared with a time and is none counts too. A pipeline counts since this node started running it. Absent if there were none
+    IdleTimeoutMs:
+      type: integer
+      format: int64
+      minimum: 1
+      description: |
+        For pipelines whose messages bring their own times: after this long without a message, event time runs on at the speed
+        of the server's clock, so windows close. It has no effect on a query or join, which has all its messages.
+    MaxAheadMs:
+      type: integer
+      format: int64
+      minimum: 0
+      description: |
+        For pipelines: a message whose time is further ahead of the server's clock goes into its window, but does not move
+        the watermark. It has no effect on a query or join.
     Condition:
       type: object
       description: 'a field, a part or a header, with its op and a value; or `any`, `all`, `not`. `in` takes an array, `contains` looks into strings and arrays'
@@ -4017,6 +4031,8 @@ components:
             gap_ms: {type: integer, format: int64, minimum: 1, description: 'for session windows: the idle time that ends one'}
             ts_field: {type: string, description: 'Unix milliseconds or RFC 3339. Default: the time in the log'}
             allowed_lateness_ms: {type: integer, format: int64, minimum: 0, description: for pipelines}
+            idle_timeout_ms: {$ref: '#/components/schemas/IdleTimeoutMs'}
+            max_ahead_ms: {$ref: '#/components/schemas/MaxAheadMs'}
         aggregate:
           type: object
           additionalProperties: false
@@ -4068,6 +4084,8 @@ components:
             ts_field: {type: string, description: 'Unix milliseconds or RFC 3339. Default: the time in the log'}
             left_ts_field: {type: string, description: ts_field for one side}
             right_ts_field: {type: string}
+            idle_timeout_ms: {$ref: '#/components/schemas/IdleTimeoutMs'}
+            max_ahead_ms: {$ref: '#/components/schemas/MaxAheadMs'}
         emit:
           type: object
           additionalProperties: false

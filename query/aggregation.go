@@ -1,79 +1,62 @@
 package query
 
 import (
+	"bytes"
 	"math"
 	"slices"
-	"unsafe"
 
 	"ayder/internal/codec"
 )
 
-// group is a set of equal values of the group_by fields.
+// group is a set of equal values of the group_by fields. It has at least one cell.
 type group struct {
-	key      string   // canonical encoding
-	latest   uint32   // cell that was used last, plus one; 0: none
-	cells    int      // that refer to it
-	sessions []uint32 // its cells where windows are sessions, by start
-	shown    int      // bytes of its text in an aggregate; of batch runs only
-}
+	key   arenaSpan // canonical encoding
+	root  int32     // of its cells
+	place int32     // in the heap, or none
+	shown int32     // bytes of its text in an aggregate; of batch runs only
 
-// cell is a group in a window.
-type cell struct {
-	group      uint32
-	generation uint32 // counts how often the place was used, so that the heap knows an old entry
-	start      int64
-	last       int64 // of sessions: time of the last message
-}
-
-// cellName is what a cell is found by, if windows are not sessions.
-type cellName struct {
-	group uint32
-	start int64
+	// Its window that closes first.
+	start, end int64
 }
 
 // aggregation holds the groups of a run.
 //
-// A group is the canonical encoding of its values (key.go), built in a reused buffer and looked up in a map, so that a
-// message of a known group allocates nothing. A *cell* is one group in one window; its accumulators, one per measure,
-// are adjacent in one slice. Cells refer to groups by number, so that hopping windows do not repeat long keys.
+//	key --hash--> group --> a tree of cells, by time, with their measures    (cells.go)
+//	closing: a heap of the groups, the one with the next row on top          (window_heap.go)
 //
-// A batch run keeps every cell until it ends. A pipeline closes cells as time passes, using the heap in window_heap.go
-// to find the next one.
-//
-// Nothing depends on map order: the output is sorted first.
+// A group's key is the canonical encoding of its values (key.go), built in a reused buffer, so that a message of a
+// known group allocates nothing. A batch run keeps every cell until it ends. A pipeline closes windows as time passes.
 type aggregation struct {
-	q       *Query
-	horizon int64 // windows that end here or before are closed: the watermark. math.MinInt64: none
+	q          *Query
+	continuous bool
+	upgraded   bool   // overlapping windows share cells; until then, each cell is of one window
+	horizon    int64  // windows that end here or before are closed: the watermark. math.MinInt64: none
+	arrivals   uint64 // messages that went into shared cells
 
-	ids        map[string]uint32
-	groups     []group
-	freeGroups []uint32
-
-	names     map[cellName]uint32
-	cells     []cell
-	sums      []accumulator // of cell i from i·len(measures) on
-	freeCells []uint32
-	closing   *closeHeap // nil: nothing closes before the end
+	groups  keyTable[group]
+	keys    arena
+	cells   cellStore
+	closing paged[int32]
 
 	key []byte // of the group at hand
-	// per measure: the value at hand in memory of its own, shared by windows and by the measures of one field
+	// per measure: the long value at hand in memory of its own, shared by windows and by the measures of one field
 	clones []Value
 
 	formerKey []byte
 	digits    []byte // of the decimal at hand
 	canonical canonicalizer
+	near      []int32 // the cells that the closing window may have
 
 	textMax   int // bytes of an aggregate, and of all of a batch run
 	cellShown int // bytes of an aggregate without its group, about
-
-	memory int // bytes, about; the same however the cells came about
-	shown  int // bytes of all aggregates as JSON, about; of batch runs only
+	shown     int // bytes of all aggregates, about, without the values of min and max; of batch runs only
 }
 
 const (
-	groupBytes = int(unsafe.Sizeof(group{})) + 64 // with its place in the map
-	cellBytes  = int(unsafe.Sizeof(cell{})) + 32
-	sumBytes   = int(unsafe.Sizeof(accumulator{}))
+	// What limits count. They are fixed, because a step of a pipeline must be replayed as it ran.
+	groupBytes = 128
+	cellBytes  = 56
+	sumBytes   = 96
 
 	shownCellBytes   = len(`{},`)
 	shownWindowBytes = len(`,"window_start_ms":1700000000000,"window_end_ms":1700000000000`)
@@ -86,8 +69,9 @@ const (
 func newAggregation(q *Query) *aggregation {
 	a := &aggregation{
 		q: q, horizon: math.MinInt64, cellShown: shownCellBytes,
-		ids: make(map[string]uint32), names: make(map[cellName]uint32), clones: make([]Value, len(q.measures)),
+		groups: newKeyTable[group](), clones: make([]Value, len(q.measures)),
 	}
+	a.cells = newCellStore(q.measures, a.groups.hash(nil))
 	if !q.window.none() {
 		a.cellShown += shownWindowBytes
 	}
@@ -95,6 +79,28 @@ func newAggregation(q *Query) *aggregation {
 		a.cellShown += len(q.measures[i].label) + shownValueBytes
 	}
 	return a
+}
+
+// countedBytes is the memory that limits count. It is the same however the cells came about.
+func (a *aggregation) countedBytes() int {
+	return int(a.groups.count)*groupBytes + 2*a.keys.used +
+		int(a.cells.count)*(cellBytes+len(a.q.measures)*sumBytes) + a.cells.textBytes
+}
+
+// shownBytes is the size of a batch run's aggregates as JSON, about.
+func (a *aggregation) shownBytes() int { return a.shown + 2*a.cells.textBytes }
+
+func (a *aggregation) footprint() footprint {
+	return a.groups.footprint().plus(a.keys.footprint()).plus(a.cells.footprint()).
+		plus(a.closing.footprint(a.closing.len))
+}
+
+// spread bounds the range of a cell: its last window starts less than this after its first.
+func (a *aggregation) spread() int64 {
+	if a.upgraded {
+		return a.q.window.size
+	}
+	return 1
 }
 
 // add takes a message's values. It is late when every window that it belongs to is closed, and then changes nothing.
@@ -109,342 +115,277 @@ func (a *aggregation) add(values []Value, ts int64) (late bool) {
 			a.key = appendGroupKey(a.key, *v)
 		}
 	}
-	w := &a.q.window
-	switch {
+	switch w := &a.q.window; {
 	case w.none():
-		a.accumulate(a.cellOf(a.groupOf(), 0), values)
+		a.accumulate(a.cellOf(a.groupOf(a.key), 0, 0), values)
 		return false
 	case w.sessions():
 		return a.addToSession(values, ts)
 	}
-	start := w.lastStart(ts)
-	if !w.covers(start, ts) { // between windows that are shorter than their advance
+	return a.addToWindows(values, ts)
+}
+
+// addToWindows adds values to the open tumbling or hopping windows that cover ts.
+func (a *aggregation) addToWindows(values []Value, ts int64) (late bool) {
+	w := &a.q.window
+	last := w.lastStart(ts)
+	if !w.covers(last, ts) { // between windows that are shorter than their advance
 		return false
 	}
-	if start+w.size <= a.horizon {
+	if last+w.size <= a.horizon {
 		return true
 	}
-	former, g := a.formerGroup(values), noGroup
-	for ; w.covers(start, ts) && start+w.size > a.horizon; start -= w.advance {
-		if former != noGroup {
-			if c, open := a.names[cellName{former, start}]; open {
-				a.accumulate(c, values)
-				continue
+	first := last
+	if w.size > w.advance {
+		first = w.lastStart(max(ts, a.horizon)-w.size) + w.advance
+		if a.upgraded {
+			a.arrivals++
+		}
+	}
+	former, own := a.formerGroup(values), none
+	if a.upgraded && former == none {
+		a.accumulate(a.cellOf(a.groupOf(a.key), first, last), values)
+		return false
+	}
+	for start := first; start <= last; start += w.advance {
+		id := former
+		if former == none || !a.hasWindow(former, start) {
+			if own == none {
+				own = a.groupOf(a.key)
 			}
+			id = own
 		}
-		if g == noGroup {
-			g = a.groupOf()
-		}
-		a.accumulate(a.cellOf(g, start), values)
+		a.accumulate(a.cellOf(id, start, start), values)
 	}
 	return false
 }
 
-const noGroup uint32 = math.MaxUint32
-
 // formerGroup is the group that an earlier version made for these values under another key (see appendFormerKey), or
-// noGroup. Its open windows go on taking their messages, so that an upgrade does not split them.
-func (a *aggregation) formerGroup(values []Value) uint32 {
-	if a.closing == nil ||
+// none. Its open windows go on taking their messages, so that an upgrade does not split them.
+func (a *aggregation) formerGroup(values []Value) int32 {
+	if !a.continuous ||
 		!slices.ContainsFunc(a.q.groups, func(g named) bool { return values[g.place].hasFormerKey() }) {
-		return noGroup
+		return none
 	}
 	a.formerKey = a.formerKey[:0]
 	for i := range a.q.groups {
 		a.formerKey = appendFormerKey(a.formerKey, values[a.q.groups[i].place])
 	}
-	if id, ok := a.ids[string(a.formerKey)]; ok {
+	if bytes.Equal(a.formerKey, a.key) {
+		return none
+	}
+	return a.find(a.groups.hash(a.formerKey), a.formerKey)
+}
+
+// hasWindow reports whether a group has messages in the window that starts there.
+func (a *aggregation) hasWindow(id int32, start int64) bool {
+	s, root := &a.cells, a.groups.at(id).root
+	for c := s.from(root, start); c != none && s.at(c).last < start+a.spread(); c = s.after(root, c) {
+		if s.at(c).first <= start {
+			return true
+		}
+	}
+	return false
+}
+
+func (a *aggregation) find(hash uint32, key []byte) int32 {
+	return a.groups.find(hash, func(g *group) bool { return bytes.Equal(a.keys.get(g.key), key) })
+}
+
+// groupOf is find, and makes the group if need be; it must be given a cell at once.
+func (a *aggregation) groupOf(key []byte) int32 {
+	hash := a.groups.hash(key)
+	if id := a.find(hash, key); id != none {
 		return id
 	}
-	return noGroup
+	if a.keys.isFragmented() {
+		for i := range a.closing.len {
+			a.keys.move(&a.groups.at(*a.closing.at(i)).key)
+		}
+	}
+	g := group{key: a.keys.keep(key), root: none, place: none}
+	if !a.continuous {
+		g.shown = int32(min(len(a.q.appendGroup(nil, key)), math.MaxInt32))
+	}
+	return a.groups.add(hash, g)
 }
 
-// groupOf is the group whose key is at hand.
-func (a *aggregation) groupOf() uint32 {
-	if id, ok := a.ids[string(a.key)]; ok {
-		return id
+// cellOf is the cell of a group for that range of windows.
+func (a *aggregation) cellOf(id int32, first, last int64) int32 {
+	if c := a.findCell(id, first, last); c != none {
+		return c
 	}
-	return a.newGroup(string(a.key))
+	return a.newCell(id, first, last)
 }
 
-func (a *aggregation) newGroup(key string) uint32 {
-	var id uint32
-	if n := len(a.freeGroups); n > 0 {
-		id, a.freeGroups = a.freeGroups[n-1], a.freeGroups[:n-1]
-	} else {
-		id = uint32(len(a.groups))
-		a.groups = append(a.groups, group{})
-	}
-	a.groups[id] = group{key: key}
-	a.ids[key] = id
-	a.memory += groupBytes + 2*len(key)
-	if a.closing == nil {
-		a.groups[id].shown = len(a.q.appendGroup(nil, key))
-	}
-	return id
-}
-
-// cellOf is the cell of a group in the window that starts there.
-func (a *aggregation) cellOf(id uint32, start int64) uint32 {
-	g := &a.groups[id]
-	if g.latest != 0 && a.cells[g.latest-1].start == start {
-		return g.latest - 1
-	}
-	name := cellName{id, start}
-	c, ok := a.names[name]
-	if !ok {
-		c = a.newCell(id, start)
-		a.names[name] = c
-	}
-	g.latest = c + 1
-	return c
-}
-
-func (a *aggregation) newCell(id uint32, start int64) uint32 {
-	var c uint32
-	if n := len(a.freeCells); n > 0 {
-		c, a.freeCells = a.freeCells[n-1], a.freeCells[:n-1]
-	} else {
-		c = uint32(len(a.cells))
-		a.cells = append(a.cells, cell{})
-		a.sums = slices.Grow(a.sums, len(a.q.measures))[:len(a.sums)+len(a.q.measures)]
-	}
-	at := &a.cells[c]
-	*at = cell{group: id, generation: at.generation + 1, start: start, last: start}
-	g := &a.groups[id]
-	g.cells++
-	a.memory += cellBytes + len(a.q.measures)*sumBytes
-	a.shown += a.cellShown + g.shown
-	if a.closing != nil {
-		a.closing.push(closeEntry{a.end(c), c, at.generation})
+func (a *aggregation) findCell(id int32, first, last int64) int32 {
+	c := a.cells.seek(a.groups.at(id).root, first, last)
+	if c == none || a.cells.at(c).first != first || a.cells.at(c).last != last {
+		return none
 	}
 	return c
 }
 
-// dropCell gives a cell's place back, and its group's if that was the last. A session is taken from its group's list by
-// the caller.
-func (a *aggregation) dropCell(c uint32) {
-	at := &a.cells[c]
-	id := at.group
-	g := &a.groups[id]
-	if g.latest == c+1 {
-		g.latest = 0
+func (a *aggregation) newCell(id int32, first, last int64) int32 {
+	g := a.groups.at(id)
+	c := a.cells.insert(&g.root, first, last)
+	a.shown += a.cellShown + int(g.shown)
+	if a.continuous && (g.place == none || first < g.start) {
+		a.scheduleAt(id, c)
 	}
-	if !a.q.window.sessions() {
-		delete(a.names, cellName{id, at.start})
-	}
-	at.generation++
-	a.memory -= cellBytes + len(a.q.measures)*sumBytes
-	a.shown -= a.cellShown + g.shown
-	for _, sum := range a.sumsOf(c) {
-		a.grow(-len(sum.best.text))
-	}
-	clear(a.sumsOf(c))
-	a.freeCells = append(a.freeCells, c)
-	g.cells--
-	if g.cells == 0 {
-		delete(a.ids, g.key)
-		a.memory -= groupBytes + 2*len(g.key)
-		a.groups[id] = group{}
-		a.freeGroups = append(a.freeGroups, id)
-	}
+	return c
 }
 
-// grow notes that the text of measures has grown by so many bytes.
-func (a *aggregation) grow(bytes int) {
-	a.memory += bytes
-	a.shown += 2 * bytes
-}
-
-func (a *aggregation) sumsOf(c uint32) []accumulator {
-	n := len(a.q.measures)
-	return a.sums[int(c)*n : int(c)*n+n]
-}
-
-// end is where the cell's window ends.
-func (a *aggregation) end(c uint32) int64 {
-	if a.q.window.sessions() {
-		return a.cells[c].last + a.q.window.size
-	}
-	return a.cells[c].start + a.q.window.size
+func (a *aggregation) dropCell(g *group, c int32) {
+	a.cells.remove(&g.root, c)
+	a.shown -= a.cellShown + int(g.shown)
 }
 
 // accumulate adds values to a cell.
-func (a *aggregation) accumulate(c uint32, values []Value) {
-	sums := a.sumsOf(c)
+func (a *aggregation) accumulate(c int32, values []Value) {
+	var sum accumulator
 	for i := range a.q.measures {
 		m := &a.q.measures[i]
-		if m.place < 0 {
-			sums[i].count++
-		} else if v := values[m.place]; sums[i].add(m.op, v) {
-			a.keep(&sums[i].best, v, i)
+		a.cells.load(c, i, &sum)
+		switch {
+		case m.place < 0:
+			sum.count++
+		case sum.add(m.op, values[m.place]):
+			sum.extreme = extreme{a.keep(values[m.place], sum.best.text, i), a.arrivals}
+		case m.op.ranks():
+			continue
 		}
+		a.cells.store(c, i, &sum)
 	}
 }
 
-// keep makes v the best of a measure, in memory that the next message does not change.
-func (a *aggregation) keep(best *Value, v Value, measure int) {
+// keep returns v in memory that the next message does not change. own is the text of the value that it replaces.
+func (a *aggregation) keep(v Value, own []byte, measure int) Value {
 	if v.kind == Decimal { // as it will be stored, so that it takes the same memory after a restart
 		if v = v.simplest(); v.kind == Decimal {
 			a.digits = v.appendDigits(a.digits[:0])
 			v.text = a.digits
 		}
 	}
-	a.grow(len(v.text) - len(best.text))
-	if v.text == nil {
-		*best = v
-		return
-	}
-	w := &a.q.window
-	if len(v.text) <= ownTextMax && (w.size == w.advance || w.sessions()) {
-		own := best.text[:0]
-		if cap(own) > ownTextMax { // others may have it, too, and it is more than is counted
+	switch {
+	case v.text == nil:
+		return v
+	case len(v.text) <= ownTextMax:
+		if cap(own) > ownTextMax { // others may have it, too
 			own = nil
 		}
-		v.text = append(own, v.text...)
-		*best = v
-		return
+		v.text = append(own[:0], v.text...)
+		return v
+	case a.upgraded: // each measure counts its text, and has its own after a restart
+		return v.clone()
 	}
 	clone := &a.clones[a.q.measures[measure].first]
 	if clone.kind == Missing {
 		*clone = v.clone()
 	}
-	*best = *clone
+	return *clone
 }
 
 // addToSession adds values to the session that they belong to, which may thereby become one with the next.
 func (a *aggregation) addToSession(values []Value, ts int64) (late bool) {
-	gap := a.q.window.size
-	id, known := a.ids[string(a.key)]
-	if former := a.formerGroup(values); former != noGroup {
-		if open := a.groups[former].sessions; ts < a.end(open[len(open)-1]) {
-			id, known = former, true
-		}
+	s, gap := &a.cells, a.q.window.size
+	id := a.formerGroup(values)
+	c := a.sessionAfter(id, ts)
+	if c == none {
+		id = a.find(a.groups.hash(a.key), a.key)
+		c = a.sessionAfter(id, ts)
 	}
-	var list []uint32
-	if known {
-		list = a.groups[id].sessions
+	if c == none || s.at(c).first-ts >= gap {
+		if ts+gap <= a.horizon {
+			return true
+		}
+		if id == none {
+			id = a.groupOf(a.key)
+		}
+		a.accumulate(a.newCell(id, ts, ts), values)
+		return false
 	}
-	i, _ := slices.BinarySearchFunc(list, ts, func(c uint32, ts int64) int { // the first that starts after ts
-		if a.cells[c].start <= ts {
-			return -1
-		}
-		return 1
-	})
-	joinsLast := i > 0 && ts-a.cells[list[i-1]].last < gap
-	joinsNext := i < len(list) && a.cells[list[i]].start-ts < gap
-	switch {
-	case joinsLast && joinsNext:
-		a.mergeSessions(id, i)
-		a.extend(list[i-1], values, ts)
-	case joinsLast:
-		a.extend(list[i-1], values, ts)
-	case joinsNext:
-		a.extend(list[i], values, ts)
-	case ts+gap <= a.horizon:
-		return true
-	default:
-		if !known {
-			id = a.newGroup(string(a.key))
-		}
-		c := a.newCell(id, ts)
-		a.groups[id].sessions = slices.Insert(a.groups[id].sessions, i, c)
-		a.accumulate(c, values)
+	g, at := a.groups.at(id), s.at(c)
+	closesFirst, last := at.first == g.start, max(at.last, ts)
+	if next := s.after(g.root, c); next != none && s.at(next).first-ts < gap {
+		last = s.at(next).last
+		a.mergeCells(g, c, next)
+	}
+	s.setRange(at, min(at.first, ts), last)
+	a.accumulate(c, values)
+	if a.continuous && closesFirst {
+		a.scheduleAt(id, c)
 	}
 	return false
 }
 
-// extend adds values to a session.
-func (a *aggregation) extend(c uint32, values []Value, ts int64) {
-	at := &a.cells[c]
-	at.start = min(at.start, ts)
-	at.last = max(at.last, ts)
-	a.accumulate(c, values)
+// sessionAfter returns the first session of a group that ends after ts. Either may be none.
+func (a *aggregation) sessionAfter(id int32, ts int64) int32 {
+	if id == none {
+		return none
+	}
+	return a.cells.from(a.groups.at(id).root, ts-a.q.window.size+1)
 }
 
-// mergeSessions makes the i-th session of a group part of the one before.
-func (a *aggregation) mergeSessions(id uint32, i int) {
-	g := &a.groups[id]
-	into, from := g.sessions[i-1], g.sessions[i]
-	sums, more := a.sumsOf(into), a.sumsOf(from)
-	for k := range sums {
-		had := len(sums[k].best.text)
-		sums[k].merge(a.q.measures[k].op, &more[k])
-		a.grow(len(sums[k].best.text) - had)
+// mergeCells adds the measures of one cell to another, and drops it.
+func (a *aggregation) mergeCells(g *group, into, from int32) {
+	for i := range a.q.measures {
+		sum := a.merged([]int32{into, from}, i)
+		a.cells.store(into, i, &sum)
 	}
-	a.cells[into].last = a.cells[from].last
-	g.sessions = slices.Delete(g.sessions, i, i+1)
-	a.dropCell(from)
-	a.dropMerged()
+	a.dropCell(g, from)
 }
 
-// rank is a cell with what it is sorted by.
-type rank struct {
-	cell   uint32
-	end    int64
-	start  int64
-	values []Value
+// merged is a measure over some cells.
+func (a *aggregation) merged(cells []int32, measure int) (sum accumulator) {
+	a.cells.load(cells[0], measure, &sum)
+	var more accumulator
+	for _, c := range cells[1:] {
+		a.cells.load(c, measure, &more)
+		sum.merge(a.q.measures[measure].op, &more)
+	}
+	return sum
 }
 
-// sorted puts cells into the order in which they are shown: by start (or, where they close, by end first), then by the
-// group's values.
-func (a *aggregation) sorted(cells []uint32, byEnd bool) []rank {
-	ranks := make([]rank, len(cells))
-	byGroup := make(map[uint32][]Value)
-	for i, c := range cells {
-		at := &a.cells[c]
-		values, ok := byGroup[at.group]
-		if !ok {
-			values = a.q.groupValues(a.groups[at.group].key)
-			byGroup[at.group] = values
-		}
-		ranks[i] = rank{cell: c, start: at.start, values: values}
-		if byEnd {
-			ranks[i].end = a.end(c)
-		}
-	}
-	slices.SortFunc(ranks, compareRanks)
-	return ranks
+// emptied returns an aggregation that is like a, but has no groups.
+func (a *aggregation) emptied() *aggregation {
+	b := newAggregation(a.q)
+	b.continuous = a.continuous
+	b.upgraded = a.upgraded
+	b.textMax = a.textMax
+	b.horizon, b.arrivals = a.horizon, a.arrivals
+	return b
 }
 
-func compareRanks(a, b rank) int {
-	switch {
-	case a.end != b.end:
-		return sign(a.end < b.end)
-	case a.start != b.start:
-		return sign(a.start < b.start)
+// shrunk returns a without its buffers, or a copy if closed windows have left most of its memory unused.
+func (a *aggregation) shrunk() *aggregation {
+	if !a.footprint().isSparse() {
+		a.key = nil
+		a.formerKey = nil
+		a.digits = nil
+		a.canonical = canonicalizer{}
+		clear(a.clones)
+		return a
 	}
-	return slices.CompareFunc(a.values, b.values, Value.Order)
-}
-
-func sign(less bool) int {
-	if less {
-		return -1
-	}
-	return 1
-}
-
-// live lists the cells that are in use.
-func (a *aggregation) live() []uint32 {
-	used := make([]bool, len(a.cells))
-	for i := range used {
-		used[i] = true
-	}
-	for _, c := range a.freeCells {
-		used[c] = false
-	}
-	var list []uint32
-	for c, ok := range used {
-		if ok {
-			list = append(list, uint32(c))
+	b := a.emptied()
+	var sum accumulator
+	for place := range a.closing.len {
+		g := a.groups.at(*a.closing.at(place))
+		id := b.groupOf(a.keys.get(g.key))
+		for c := a.cells.head(g.root); c != none; c = a.cells.after(g.root, c) {
+			to := b.newCell(id, a.cells.at(c).first, a.cells.at(c).last)
+			for i := range a.q.measures {
+				a.cells.load(c, i, &sum)
+				b.cells.store(to, i, &sum)
+			}
 		}
 	}
-	return list
+	return b
 }
 
 // groupValues takes a group's key apart.
-func (q *Query) groupValues(key string) []Value {
-	r := codec.NewReader([]byte(key))
+func (q *Query) groupValues(key []byte) []Value {
+	r := codec.NewReader(key)
 	values := make([]Value, len(q.groups))
 	for i := range values {
 		values[i] = readValue(&r)

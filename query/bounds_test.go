@@ -144,8 +144,8 @@ func TestMergedSessionsAreForgotten(t *testing.T) {
 	for _, value := range values {
 		f.push(&Message{Value: []byte(value)})
 	}
-	if a := f.op.(*queryOperator).groups; len(a.closing.entries) > 2*closingKept {
-		t.Errorf("%d entries of %d sessions", len(a.closing.entries), len(a.cells)-len(a.freeCells))
+	if a := f.op.(*queryOperator).groups; a.cells.cells.len > 2 {
+		t.Errorf("%d cells for %d sessions", a.cells.cells.len, a.cells.count)
 	}
 }
 
@@ -166,8 +166,9 @@ func TestLongTextsAreKeptOnce(t *testing.T) {
 		} {
 			a.add([]Value{StringValue([]byte(c.text))}, 0)
 			held := map[*byte]int{}
-			for i := range a.sums {
-				best := a.sums[i].best.text
+			sums := int(a.cells.count) * measuresMax
+			for i := range sums {
+				best := a.merged([]int32{int32(i / measuresMax)}, i%measuresMax).best.text
 				if want := [...]string{c.least, c.most}[i%2]; string(best) != want {
 					t.Fatalf("%s: measure %d is %.10q, not %.10q", window, i, best, want)
 				}
@@ -177,7 +178,7 @@ func TestLongTextsAreKeptOnce(t *testing.T) {
 			for _, n := range held {
 				sum += n
 			}
-			if sum > len(c.least)*2+len(a.sums)*ownTextMax {
+			if sum > len(c.least)*2+sums*ownTextMax {
 				t.Errorf("%s: %d texts hold %d bytes", window, len(held), sum)
 			}
 		}

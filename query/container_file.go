@@ -54,7 +54,7 @@ func (r *execution) fileLimits() Limits {
 		l.OutputBytes = 2*l.OutputBytes + r.outputBytes()
 	}
 	if l.StateBytes > 0 && r.groups != nil {
-		l.StateBytes = 2*l.StateBytes + r.groups.memory
+		l.StateBytes = 2*l.StateBytes + r.groups.countedBytes()
 	}
 	var until time.Time
 	return Limits{StateBytes: l.StateBytes, OutputBytes: l.OutputBytes, Expired: func() bool {

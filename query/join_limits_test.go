@@ -104,7 +104,7 @@ func TestJoinStopsEarly(t *testing.T) {
 		case 4:
 			l.OutputBytes = 150 + rng.IntN(3000)
 		case 5:
-			l.StateBytes = arenaChunkBytes + rng.IntN(5000)
+			l.StateBytes = arenaFirstChunkBytes + rng.IntN(5000)
 		case 6:
 			l.Expired = func() bool { asked++; return asked > patience }
 		}

@@ -57,6 +57,7 @@ type joiner struct {
 
 	disorderMs int64 // the most that a message was behind the latest of its side
 	stray      bool  // the message at hand does not move the watermark
+	lastDrop   drop  // of the message at hand
 
 	roundedKeys bool // messages were restored whose keys an earlier version rounded
 
@@ -86,9 +87,11 @@ func newJoiner(j *Join, rowMax int) *joiner {
 func (j *joiner) push(side uint8, m *Message) bool {
 	t, r := &j.tallies[side], j.readers[side]
 	t.scanned++
+	j.lastDrop = drop{}
 	if why := r.read(m); why != nil {
 		t.firstSkipped.note(m, why)
 		t.skipped++
+		j.lastDrop.why = why
 		return true
 	}
 	t.progress.note(r.timeMs)
@@ -97,6 +100,7 @@ func (j *joiner) push(side uint8, m *Message) bool {
 	}
 	if r.timeMs < j.horizon {
 		t.late++
+		j.lastDrop.late = true
 		return true
 	}
 	j.advance(side, r.timeMs)
@@ -120,12 +124,14 @@ func (j *joiner) push(side uint8, m *Message) bool {
 // advance moves the horizon. Times and windows are limited so that nothing overflows.
 func (j *joiner) advance(side uint8, timeMs int64) {
 	t := &j.tallies[side]
-	if j.stray || (t.seen && timeMs <= t.latestMs) {
+	if j.stray {
 		return
 	}
-	t.seen, t.latestMs = true, timeMs
-	if watermark, ok := j.watermark(); ok {
-		j.horizon = watermark - j.sizeMs
+	if timeMs >= -timeMsMax && (!t.seen || timeMs > t.latestMs) {
+		t.seen, t.latestMs = true, min(timeMs, timeMsMax)
+	}
+	if watermark, ok := j.watermark(); ok { // messages that were adopted may have been finalized with less lateness
+		j.horizon = max(j.horizon, watermark-j.sizeMs)
 	}
 }
 
@@ -163,14 +169,15 @@ func (j *joiner) joinWaiting(e *joinEntry, key, shown []byte) bool {
 		return true
 	}
 	for slot := j.buf.from(g, 1-e.side, e.timeMs-j.sizeMs); slot != none; slot = j.buf.after(slot) {
-		o := &j.buf.entries[slot]
+		o := j.buf.entries.at(slot)
 		if o.timeMs > e.timeMs+j.sizeMs {
 			break
 		}
 		if !j.joined(e, shown, slot) {
 			return false
 		}
-		e.matched, o.matched = true, true
+		e.matched = true
+		j.buf.match(o)
 	}
 	return true
 }
@@ -196,14 +203,14 @@ func (j *joiner) hasCandidate(e *joinEntry, key []byte) bool {
 		return false
 	}
 	slot := j.buf.from(g, 1-e.side, e.timeMs-j.sizeMs)
-	return slot != none && j.buf.entries[slot].timeMs <= e.timeMs+j.sizeMs
+	return slot != none && j.buf.entries.at(slot).timeMs <= e.timeMs+j.sizeMs
 }
 
 // finalizeDue deals with the messages that the horizon has left behind. False: emit had no space.
 func (j *joiner) finalizeDue() bool {
-	for len(j.buf.due) > 0 && j.buf.due[0].dueMs < j.horizon && (j.enough == nil || !j.enough()) {
-		slot := j.buf.due[0].slot
-		e := &j.buf.entries[slot]
+	for j.buf.due.len > 0 && j.buf.due.at(0).dueMs < j.horizon && (j.enough == nil || !j.enough()) {
+		slot := j.buf.due.at(0).slot
+		e := j.buf.entries.at(slot)
 		dueMs := int64(math.MinInt64)
 		switch {
 		case j.once && !e.matched:
@@ -250,14 +257,15 @@ func (j *joiner) decide(slot int32) (againMs int64, ok bool) {
 			j.chain = append(j.chain, nearest)
 			continue
 		}
-		e, o := &j.buf.entries[last], &j.buf.entries[nearest]
+		e, o := j.buf.entries.at(last), j.buf.entries.at(nearest)
 		if certain := max(e.timeMs, o.timeMs) + distance(e, o); certain >= j.horizon {
 			return certain, true
 		}
 		if !j.joined(e, j.buf.shown(last), nearest) {
 			return 0, false
 		}
-		e.matched, o.matched = true, true
+		j.buf.match(e)
+		j.buf.match(o)
 		j.buf.leave(last)
 		j.buf.leave(nearest)
 		j.chain = j.chain[:top-1]
@@ -267,11 +275,11 @@ func (j *joiner) decide(slot int32) (againMs int64, ok bool) {
 
 // finalizeUnmatched finalizes a message that joins nobody.
 func (j *joiner) finalizeUnmatched(slot int32) bool {
-	e := &j.buf.entries[slot]
+	e := j.buf.entries.at(slot)
 	if j.outer[e.side] && !j.emitUnmatched(e, j.buf.key(slot), j.buf.shown(slot)) {
 		return false
 	}
-	e.matched = true
+	j.buf.match(e)
 	j.buf.leave(slot)
 	return true
 }
@@ -280,16 +288,16 @@ func (j *joiner) finalizeUnmatched(slot int32) bool {
 // is none in reach.
 func (j *joiner) nearest(slot int32) int32 {
 	b := &j.buf
-	e := &b.entries[slot]
+	e := b.entries.at(slot)
 	opposite := 1 - e.side
 	best := b.from(e.group, opposite, e.timeMs)
 	if earlier := b.until(e.group, opposite, e.timeMs); earlier != none {
-		earlier = b.from(e.group, opposite, b.entries[earlier].timeMs) // of those at that time, the first
-		if best == none || closer(e, &b.entries[earlier], &b.entries[best]) {
+		earlier = b.from(e.group, opposite, b.entries.at(earlier).timeMs) // of those at that time, the first
+		if best == none || closer(e, b.entries.at(earlier), b.entries.at(best)) {
 			best = earlier
 		}
 	}
-	if best != none && distance(e, &b.entries[best]) > j.sizeMs {
+	if best != none && distance(e, b.entries.at(best)) > j.sizeMs {
 		return none
 	}
 	return best
@@ -310,7 +318,7 @@ func (j *joiner) joined(e *joinEntry, shown []byte, slot int32) bool {
 	p := &j.row
 	p.key = j.buf.key(slot)
 	p.sides[e.side] = e.half(shown)
-	p.sides[1-e.side] = j.buf.entries[slot].half(j.buf.shown(slot))
+	p.sides[1-e.side] = j.buf.entries.at(slot).half(j.buf.shown(slot))
 	return j.emit(p)
 }
 
@@ -351,8 +359,8 @@ func (j *joiner) reportOpen(e *joinEntry) {
 
 // unfinished tells of all messages that wait: those that are open, or where rows are missing, those whose row may be.
 func (j *joiner) unfinished(rowsMissing bool) {
-	for _, d := range j.buf.due {
-		e := &j.buf.entries[d.slot]
+	for i := range j.buf.due.len {
+		e := j.buf.entries.at(j.buf.due.at(i).slot)
 		owed := !e.matched && (j.once || j.outer[e.side])
 		if (j.isOpen(e) && !(j.once && e.matched)) || (rowsMissing && owed) {
 			j.reportOpen(e)

@@ -41,12 +41,12 @@ func TestLongLivedMessagesHoldTheirOwnMemory(t *testing.T) {
 			push(rightSide, 10*i, "other", 10)
 		}
 	}
-	if w.buf.waiting < 2000 || w.buf.arena.bytes > 3*w.buf.dataBytes+4<<20 {
-		t.Errorf("%d messages of %d bytes hold %d", w.buf.waiting, w.buf.dataBytes, w.buf.arena.bytes)
+	if w.buf.waiting < 2000 || w.buf.arena.bytes > 3*w.buf.arena.used+4<<20 {
+		t.Errorf("%d messages of %d bytes hold %d", w.buf.waiting, w.buf.arena.used, w.buf.arena.bytes)
 	}
 	push(rightSide, 1_000_007, "late 7", 10)
 	matched := w.buf.find(w.buf.hash(w.readers[rightSide].key), w.readers[rightSide].key)
-	if matched == none || !w.buf.entries[w.buf.groups[matched].root[leftSide]].matched {
+	if matched == none || !w.buf.entries.at(w.buf.groups.at(matched).root[leftSide]).matched {
 		t.Error("a message that was moved is not found")
 	}
 }
@@ -67,7 +67,7 @@ func TestJoinedMessagesAreForgotten(t *testing.T) {
 		push(leftSide, i+2*size+1, "l", 0) // they move the horizon
 		push(rightSide, i+2*size+1, "r", 0)
 	}
-	if len(w.buf.due) > 3*w.buf.waiting+2000 {
-		t.Errorf("%d messages are remembered, of which %d wait", len(w.buf.due), w.buf.waiting)
+	if w.buf.due.len > 3*w.buf.waiting+2000 {
+		t.Errorf("%d messages are remembered, of which %d wait", w.buf.due.len, w.buf.waiting)
 	}
 }

@@ -232,7 +232,7 @@ func TestJoinerIsTheJoinOfWhatIsNotLate(t *testing.T) {
 				late++
 			}
 		}
-		if !w.finish() || w.buf.waiting != 0 || w.buf.dataBytes != 0 || w.buf.groupCount != 0 || len(w.buf.due) != 0 {
+		if !w.finish() || w.buf.waiting != 0 || w.buf.arena.used != 0 || w.buf.groups.count != 0 || w.buf.due.len != 0 {
 			t.Errorf("something waits: %+v", w.buf)
 		}
 		if got := w.tallies[0].late + w.tallies[1].late; got != late {

@@ -37,6 +37,8 @@ type JoinWindow struct {
 	TsField           *string `json:"ts_field"` // nil: the log's time, unless the side has a field of its own
 	LeftTsField       *string `json:"left_ts_field"`
 	RightTsField      *string `json:"right_ts_field"`
+	IdleTimeoutMs     *int64  `json:"idle_timeout_ms"`
+	MaxAheadMs        *int64  `json:"max_ahead_ms"`
 }
 
 // JoinEmit says what a row holds, and how many there may be.
@@ -113,6 +115,9 @@ func (r *JoinRequest) compileWindow(j *Join) error {
 		return err
 	}
 	if err := inRange("window.allowed_lateness_ms", w.AllowedLatenessMs, 0, windowMsMax); err != nil {
+		return err
+	}
+	if err := r.TimeOptions().check(); err != nil {
 		return err
 	}
 	if w.SizeMs != nil {

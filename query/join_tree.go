@@ -6,29 +6,23 @@ const (
 )
 
 // rank decides who is above whom.
-func (b *joinBuffer) rank(slot int32) uint32 {
-	x := uint32(slot) ^ b.treeSeed
-	x = (x ^ x>>16) * 0x85ebca6b
-	x = (x ^ x>>13) * 0xc2b2ae35
-	return x ^ x>>16
-}
+func (b *joinBuffer) rank(slot int32) uint32 { return treapRank(slot, b.treeSeed) }
 
 // link puts a message into its group's tree.
 //
-// A tree holds the messages of one key and side, ordered by time, partition and offset, which is the order in which
-// pairs are made. They usually arrive in about that order, but need not, and one key may have all the window's
-// messages. So the tree is balanced: a treap. A node's priority is a hash of its slot, so it is not stored; the seed
-// keeps clients from choosing times that degrade the tree to a list.
+// A tree holds the messages of one key and side, ordered by time, topic, partition and offset, which is the order in
+// which pairs are made. They usually arrive in about that order, but need not, and one key may have all the window's
+// messages. So the tree is balanced: a treap.
 //
 // Rejected: a list that is searched from its end, and sorted slices. Both are fast for ordered input, but otherwise
 // scan or move the whole window for each message.
 func (b *joinBuffer) link(slot int32) {
-	e := &b.entries[slot]
-	place := &b.groups[e.group].root[e.side]
+	e := b.entries.at(slot)
+	place := &b.groups.at(e.group).root[e.side]
 	e.parent, e.child = none, [2]int32{none, none}
 	for *place != none {
 		e.parent = *place
-		above := &b.entries[e.parent]
+		above := b.entries.at(e.parent)
 		if e.order(above) < 0 {
 			place = &above.child[before]
 		} else {
@@ -43,7 +37,7 @@ func (b *joinBuffer) link(slot int32) {
 
 // unlink takes a message out of its group's tree, and the group away with its last message.
 func (b *joinBuffer) unlink(slot int32) {
-	e := &b.entries[slot]
+	e := b.entries.at(slot)
 	for e.child[before] != none && e.child[behind] != none {
 		if b.rank(e.child[before]) > b.rank(e.child[behind]) {
 			b.rotateUp(e.child[before])
@@ -56,31 +50,31 @@ func (b *joinBuffer) unlink(slot int32) {
 		below = e.child[behind]
 	}
 	if below != none {
-		b.entries[below].parent = e.parent
+		b.entries.at(below).parent = e.parent
 	}
 	*b.placeOf(slot) = below
-	if b.groups[e.group].root == [2]int32{none, none} {
-		b.dropGroup(e.group)
+	if b.groups.at(e.group).root == [2]int32{none, none} {
+		b.groups.remove(e.group)
 	}
 }
 
 // placeOf is what refers to a message: its parent, or its group.
 func (b *joinBuffer) placeOf(slot int32) *int32 {
-	e := &b.entries[slot]
+	e := b.entries.at(slot)
 	if e.parent == none {
-		return &b.groups[e.group].root[e.side]
+		return &b.groups.at(e.group).root[e.side]
 	}
-	if above := &b.entries[e.parent]; above.child[before] == slot {
+	if above := b.entries.at(e.parent); above.child[before] == slot {
 		return &above.child[before]
 	}
-	return &b.entries[e.parent].child[behind]
+	return &b.entries.at(e.parent).child[behind]
 }
 
 // rotateUp swaps a message with its parent, and keeps the order.
 func (b *joinBuffer) rotateUp(slot int32) {
-	e := &b.entries[slot]
+	e := b.entries.at(slot)
 	parent := e.parent
-	p := &b.entries[parent]
+	p := b.entries.at(parent)
 	place := b.placeOf(parent)
 	side := before
 	if p.child[behind] == slot {
@@ -89,7 +83,7 @@ func (b *joinBuffer) rotateUp(slot int32) {
 	inner := e.child[1-side]
 	p.child[side] = inner
 	if inner != none {
-		b.entries[inner].parent = parent
+		b.entries.at(inner).parent = parent
 	}
 	e.child[1-side] = parent
 	e.parent = p.parent
@@ -100,8 +94,8 @@ func (b *joinBuffer) rotateUp(slot int32) {
 // from returns the first message of a side whose time is not before timeMs, none if there is none.
 func (b *joinBuffer) from(group int32, side uint8, timeMs int64) int32 {
 	found := none
-	for slot := b.groups[group].root[side]; slot != none; {
-		e := &b.entries[slot]
+	for slot := b.groups.at(group).root[side]; slot != none; {
+		e := b.entries.at(slot)
 		if e.timeMs >= timeMs {
 			found, slot = slot, e.child[before]
 		} else {
@@ -114,8 +108,8 @@ func (b *joinBuffer) from(group int32, side uint8, timeMs int64) int32 {
 // until returns the last message of a side whose time is before timeMs, none if there is none.
 func (b *joinBuffer) until(group int32, side uint8, timeMs int64) int32 {
 	found := none
-	for slot := b.groups[group].root[side]; slot != none; {
-		e := &b.entries[slot]
+	for slot := b.groups.at(group).root[side]; slot != none; {
+		e := b.entries.at(slot)
 		if e.timeMs < timeMs {
 			found, slot = slot, e.child[behind]
 		} else {
@@ -127,15 +121,15 @@ func (b *joinBuffer) until(group int32, side uint8, timeMs int64) int32 {
 
 // after returns the message behind slot in its tree.
 func (b *joinBuffer) after(slot int32) int32 {
-	if next := b.entries[slot].child[behind]; next != none {
-		for b.entries[next].child[before] != none {
-			next = b.entries[next].child[before]
+	if next := b.entries.at(slot).child[behind]; next != none {
+		for b.entries.at(next).child[before] != none {
+			next = b.entries.at(next).child[before]
 		}
 		return next
 	}
-	parent := b.entries[slot].parent
-	for parent != none && b.entries[parent].child[behind] == slot {
-		slot, parent = parent, b.entries[parent].parent
+	parent := b.entries.at(slot).parent
+	for parent != none && b.entries.at(parent).child[behind] == slot {
+		slot, parent = parent, b.entries.at(parent).parent
 	}
 	return parent
 }

@@ -1,6 +1,7 @@
 package query
 
-// OpenBytesMax is the memory for the open windows of a continuous query: more than can be saved, to let a burst pass.
+// OpenBytesMax is the memory for the open windows of a continuous query that is not upgraded: more than can be saved,
+// to let a burst pass.
 const OpenBytesMax = 256 << 20
 
 // Fixed limits.
@@ -23,13 +24,14 @@ const (
 	offsetsMax       = 1024          // partitions in source.offsets: as many as a topic has
 	scanMax          = 1 << 53       // messages that a query looks at: all there are
 	rowBytesMax      = 16 << 20      // bytes of a row that a continuous query gives out
-	closingKept      = 1024          // entries of windows that are gone, which are kept until their time comes
 	rowsMax          = 100_000       // emit_rows
 	windowsPerMax    = 1000          // hopping windows that cover one instant
 	expiryMessages   = 256           // messages between two looks at whether time is up
 	expiryBytes      = 1 << 20       // bytes of messages between the same
 	firstLookedBytes = 64 << 20      // bytes that a filter looks through before the first of them
 	windowMsMax      = 36525 * 864e5 // a hundred years: size_ms, gap_ms, allowed_lateness_ms
+
+	sparseBytesKept = 8 << 10 // unused bytes that are not worth a copy of an operator's state
 
 	// timeMsMax is the range of usable times around 1970, in milliseconds: that of ECMAScript's Date. Windows around
 	// such times do not overflow.
@@ -54,11 +56,10 @@ const (
 	joinSizeMsDefault = 60_000 // window.size_ms
 	joinRowsDefault   = 200    // emit.max_rows
 
-	joinProgressMessages = 16                                   // messages whose times say how far a side is
-	joinDueKept          = 1024                                 // messages that have left but are still in the heap
-	joinArenaKept        = 2 * arenaSparesMax * arenaChunkBytes // bytes that messages may hold besides twice their own
+	joinProgressMessages = 16   // messages whose times say how far a side is
+	joinDueKept          = 1024 // messages that have left but are still in the heap
 
 	pushedBytesMax       = 8 << 20  // bytes of rows that one message may give to a continuous join
 	finalizedBytesEnough = 1 << 20  // bytes of rows after which that join leaves messages to be finalized later
-	operatorBytesMax     = 16 << 20 // bytes of what it remembers
+	operatorBytesMax     = 16 << 20 // bytes of what it remembers, until it is upgraded
 )

@@ -17,6 +17,9 @@ var measureNames = map[string]measureOp{
 	"count": measureCount, "sum": measureSum, "avg": measureAvg, "min": measureMin, "max": measureMax,
 }
 
+// ranks reports whether op keeps one of the values.
+func (op measureOp) ranks() bool { return op == measureMin || op == measureMax }
+
 // measure is compiled.
 type measure struct {
 	op    measureOp
@@ -30,9 +33,20 @@ type measure struct {
 //
 // As in SQL, a measure ignores values that it cannot use, and is null if none are left; only a count is 0 then.
 type accumulator struct {
+	tally
+	extreme
+}
+
+// tally is what a sum or an average needs.
+type tally struct {
 	count uint64 // values that count
 	total
-	best Value // of min and max; owns its text
+}
+
+// extreme is what min or max needs.
+type extreme struct {
+	best    Value  // owns its text
+	arrival uint64 // of its message, if windows share the cell: of equal values, the first is shown
 }
 
 // add takes one value. It returns true if that is the best now: the caller has to keep it, in memory of best's own.
@@ -68,12 +82,21 @@ func (a *accumulator) improves(op measureOp, v Value) bool {
 	return (op == measureMin && order < 0) || (op == measureMax && order > 0)
 }
 
-// merge adds what b has seen, which came later.
+// merge adds what b has seen, which came later unless the arrivals say otherwise.
 func (a *accumulator) merge(op measureOp, b *accumulator) {
-	a.addTotal(&b.total)
-	a.count += b.count
-	if b.best.kind != Missing && a.improves(op, b.best) {
-		a.best = b.best
+	switch {
+	case op == measureCount:
+		a.count += b.count
+	case !op.ranks():
+		a.addTotal(&b.total)
+		a.count += b.count
+	case b.best.kind == Missing:
+	case b.arrival < a.arrival:
+		if !b.improves(op, a.best) {
+			a.extreme = b.extreme
+		}
+	case a.improves(op, b.best):
+		a.extreme = b.extreme
 	}
 }
 

@@ -37,6 +37,25 @@ func (a *accumulator) appendState(b []byte, op measureOp) []byte {
 	return binary.LittleEndian.AppendUint64(b, math.Float64bits(rest))
 }
 
+// savedBytes is the size of the state of a sum, at most.
+func (t *tally) savedBytes() int {
+	n := uvarintBytes(t.count) + varintBytes(t.high) + 8 + 1
+	if t.floats || t.fraction != 0 || t.seconds || (t.high != 0 && t.high != int64(t.low)>>63) {
+		n += 1 + 2*8 // high may change by one when it is aligned
+	}
+	return n
+}
+
+// savedBytes is the size of the state of min or max with its arrival, at most.
+func (e *extreme) savedBytes() int {
+	n := uvarintBytes(e.arrival)
+	if text := len(e.best.text); text > 0 {
+		return n + 1 + uvarintBytes(uint64(text+2)) + text + 2 // it may be tagged
+	}
+	var buf [64]byte
+	return n + len(appendValue(buf[:0], e.best))
+}
+
 // secondsBit is above every fraction.
 const secondsBit = 1 << 60
 

@@ -6,15 +6,55 @@ type Operator interface {
 	// Push takes the next message of a source: 0, or of a join 0 for left and 1 for right. Rows that are final now are
 	// given to emit, which must copy what it keeps. An error is final: the operator cannot go on.
 	Push(source int, m *Message, emit func(Row)) error
-	// AppendState encodes all that it remembers; what is empty needs no restoring.
+	// Dropped reports whether the message of the last Push was late, or why it was skipped.
+	Dropped() (late bool, why error)
+
+	// AppendState encodes all that it remembers; what is empty needs no restoring. Every version can read that, so a
+	// new operator keeps its state small enough, and in a form that fits. It is not for an upgraded operator.
 	AppendState(dst []byte) []byte
 	// Restore takes what AppendState made. Called first, if at all. An error: the state is of another operator, or
 	// damaged.
 	Restore(state []byte) error
-	// Renewed returns an operator with the same state and counts, but without the buffers that this one has grown and
-	// the messages that its decoders still point to.
+	// Upgrade gives up AppendState for good, between two messages. The state then has no limit, and hopping windows
+	// share their overlapping parts.
+	Upgrade()
+
+	// Save returns a function that appends the state's next piece, of about so many bytes: more only for one large
+	// item. The operator must be upgraded, and is left alone until the last piece. No piece is empty.
+	Save() func(dst []byte, bytes int) (piece []byte, last bool)
+	// Load takes the pieces of a Save in order, as the first calls, and upgrades the operator. It keeps nothing of
+	// them. They may be those of an operator with windows, or a join, that this one can adopt.
+	Load(piece []byte) (last bool, err error)
+	// StateBytes is what Save would write: never less, and at most about twice that. It takes constant time.
+	StateBytes() int
+	// MemoryBytes is about what it holds on the heap, without its decoders' buffers. It takes constant time.
+	MemoryBytes() int
+	// Shrink drops buffers, and the messages that its decoders and clocks still point to. If over half of its memory is
+	// unused, it copies the rest. It has no effect on rows.
+	Shrink()
+	// Renewed calls Shrink, and returns an operator that takes the place of this one.
 	Renewed() (Operator, error)
+
+	// CanAdopt returns nil if the state of old means the same here, and otherwise tells the user what differs. It
+	// depends on their definitions alone.
+	CanAdopt(old Operator) error
+	// Adopt takes over the state and counts of old without a copy, as the first call, and upgrades the operator. old
+	// cannot be used afterwards. A closed window stays closed, also with more lateness. With less, windows close at the
+	// next Push or Advance.
+	Adopt(old Operator)
 }
+
+// drop says why a message is in no row. The zero value is for one that was neither late nor skipped.
+type drop struct {
+	late bool
+	why  error
+}
+
+// What an operator holds besides its state, about.
+const (
+	operatorBaseBytes = 2 << 10
+	operatorPathBytes = 512 // for each path that it decodes
+)
 
 // Paced is an Operator of two sources that remembers least when it chooses which to read.
 type Paced interface {
@@ -29,6 +69,7 @@ type Clock func(*Message) (ms int64, ok bool)
 
 // Windowed is an Operator that drops messages which come too late. Whoever feeds it learns here how to avoid that.
 type Windowed interface {
+	// Clock belongs to the operator's goroutine.
 	Clock(source int) Clock
 	// Latest is the event time that a source has reached, if any.
 	Latest(source int) (ms int64, ok bool)
@@ -38,6 +79,14 @@ type Windowed interface {
 	Rewind(source int, ms int64)
 	// PushStray is Push for a message whose time is not trusted: it does not move the watermark.
 	PushStray(source int, m *Message, emit func(Row)) error
+	// Advance acts as a message of that time that matches nothing and is not counted. If the source has reached ms
+	// already, it only continues what is overdue: a join finalizes its messages in portions.
+	Advance(source int, ms int64, emit func(Row)) error
+	// NextDue is the time that a source must reach before Advance can give a row; in a join, the other side must reach
+	// it too. It may be early, but never late, and Advance to it makes progress. False: no row waits for time.
+	NextDue(source int) (ms int64, ok bool)
+	// LatenessMs is allowed_lateness_ms.
+	LatenessMs() int64
 }
 
 // AsWindowed returns nil if event time does not matter to op.

@@ -1,23 +1,10 @@
 package query
 
 import (
-	"cmp"
-	"encoding/binary"
-	"errors"
 	"fmt"
-	"slices"
 
-	"ayder/internal/codec"
 	"ayder/internal/jsonscan"
 )
-
-const (
-	queryStateVersion = 1
-	queryStatePending = 0x80 // added to the version: some cells are closed, and their rows are still to be given
-)
-
-// errState: what is to be restored was not written by this operator.
-var errState = errors.New("the state is damaged or belongs to another query")
 
 // queryOperator is a continuous query.
 //
@@ -40,10 +27,16 @@ type queryOperator struct {
 
 	firstSkipped Skip
 	counted      FieldCounts
+	dropped      drop
 	stray        bool        // the message at hand does not move the watermark
-	pending      []rank      // closed cells, in the order of their rows
 	full         func() bool // may be nil
-	openMax      int         // bytes of open windows
+	openMax      int         // bytes of open windows, until it is upgraded
+	upgraded     bool
+	clock        *evaluator // of Clock; nil until it is needed
+	worked       bool       // since the last Shrink
+
+	unloaded uint64 // cells that Load has yet to be given
+	loading  int32  // the group of the last one
 }
 
 // Operator makes what runs the query for good. The error is a *RequestError: the query has no end to wait for.
@@ -55,21 +48,73 @@ func (q *Query) Operator() (Operator, error) {
 	o.counted = newFieldCounts(q.fields, q.filter, q.measures)
 	if len(q.measures) > 0 {
 		o.groups = newAggregation(q)
-		o.groups.closing, o.groups.textMax = new(closeHeap), rowBytesMax
+		o.groups.continuous, o.groups.textMax = true, rowBytesMax
 	}
 	return o, nil
 }
 
 // Renewed implements Operator.
 func (o *queryOperator) Renewed() (Operator, error) {
-	op, err := o.q.Operator()
-	if err != nil {
-		return nil, err
+	next := *o
+	next.Shrink()
+	return &next, nil
+}
+
+// Upgrade implements Operator.
+func (o *queryOperator) Upgrade() {
+	o.upgraded = true
+	if o.groups != nil {
+		o.groups.upgraded = true
 	}
-	next := op.(*queryOperator)
-	next.firstSkipped, next.counted = o.firstSkipped, o.counted
-	next.full, next.openMax = o.full, o.openMax
-	return next, next.Restore(o.AppendState(nil))
+}
+
+// MemoryBytes implements Operator.
+func (o *queryOperator) MemoryBytes() int {
+	n := operatorBaseBytes + len(o.values)*operatorPathBytes + cap(o.row)
+	if a := o.groups; a != nil {
+		n += a.footprint().held + cap(a.key) + cap(a.formerKey) + cap(a.canonical.out) + cap(a.canonical.spare)
+	}
+	return n
+}
+
+// Shrink implements Operator.
+func (o *queryOperator) Shrink() {
+	o.clock = nil
+	if !o.worked {
+		return
+	}
+	o.evaluator = newEvaluator(o.q)
+	o.row = nil
+	o.worked = false
+	if o.groups != nil {
+		o.groups = o.groups.shrunk()
+	}
+}
+
+// Dropped implements Operator.
+func (o *queryOperator) Dropped() (late bool, why error) { return o.dropped.late, o.dropped.why }
+
+// CanAdopt implements Operator.
+func (o *queryOperator) CanAdopt(old Operator) error {
+	if from, ok := old.(*queryOperator); ok && from.groups == nil { // it has no windows
+		return nil
+	}
+	return o.q.meaning().differsFrom(meaningOf(old))
+}
+
+// Adopt implements Operator.
+func (o *queryOperator) Adopt(old Operator) {
+	from := old.(*queryOperator)
+	o.counts = from.counts
+	o.firstSkipped = from.firstSkipped
+	o.worked = true
+	if from.groups != nil {
+		o.started = from.started
+		o.newest = from.newest
+		o.groups = from.groups
+		o.groups.q = o.q
+	}
+	o.Upgrade()
 }
 
 // LimitOpen replaces OpenBytesMax for op.
@@ -93,8 +138,11 @@ func (o *queryOperator) Clock(int) Clock {
 	if o.q.window.tsField < 0 {
 		return nil
 	}
-	e := newEvaluator(o.q)
 	return func(m *Message) (int64, bool) {
+		if o.clock == nil {
+			o.clock = newEvaluator(o.q)
+		}
+		e := o.clock
 		if e.decoder.Decode(m.Value, e.values) != nil {
 			return 0, false
 		}
@@ -119,6 +167,22 @@ func (o *queryOperator) Reach(ms int64) int64 {
 	return nextEnd - 1 + w.lateness
 }
 
+// LatenessMs implements Windowed.
+func (o *queryOperator) LatenessMs() int64 { return o.q.window.lateness }
+
+// NextDue implements Windowed.
+func (o *queryOperator) NextDue(int) (int64, bool) {
+	g := o.groups.next()
+	if g == nil {
+		return 0, false
+	}
+	ms := max(g.end+o.q.window.lateness, -timeMsMax)
+	if o.Pending() {
+		ms = min(ms, o.newest)
+	}
+	return ms, ms <= timeMsMax
+}
+
 // Rewind implements Windowed.
 func (o *queryOperator) Rewind(_ int, ms int64) {
 	o.newest, o.groups.horizon = ms, ms-o.q.window.lateness
@@ -137,11 +201,13 @@ func (o *queryOperator) PushStray(source int, m *Message, emit func(Row)) error 
 // Push implements Operator.
 func (o *queryOperator) Push(_ int, m *Message, emit func(Row)) error {
 	o.counts.Scanned++
+	o.dropped, o.worked = drop{}, true
 	what := o.evaluate(m)
 	o.counted.note(o.values, what == matched)
 	switch {
 	case what == skipped:
 		o.counts.Skipped++
+		o.dropped.why = o.why
 		o.firstSkipped.note(m, o.why)
 		return nil
 	case what == unmatched:
@@ -151,14 +217,24 @@ func (o *queryOperator) Push(_ int, m *Message, emit func(Row)) error {
 		return o.pass(m, emit)
 	case o.groups.add(o.values, o.time.ms):
 		o.counts.Late++
+		o.dropped.late = true
 	default:
 		o.counts.Matched++
 	}
-	if err := o.advance(emit); err != nil || o.groups == nil || o.groups.memory <= o.openMax {
-		return err
+	a := o.groups
+	if a == nil {
+		return nil
+	}
+	if o.timed && !o.stray {
+		if err := o.Advance(0, o.time.ms, emit); err != nil {
+			return err
+		}
+	}
+	if o.upgraded || a.countedBytes() <= o.openMax {
+		return nil
 	}
 	return fmt.Errorf("state too large: %d group windows are open, using over %d bytes of memory",
-		len(o.groups.cells)-len(o.groups.freeCells), o.openMax)
+		a.cells.count, o.openMax)
 }
 
 // pass gives a match out as it is.
@@ -178,204 +254,52 @@ func (o *queryOperator) pass(m *Message, emit func(Row)) error {
 	return nil
 }
 
-// advance moves the watermark by the message at hand, and closes what ends there.
-func (o *queryOperator) advance(emit func(Row)) error {
-	a := o.groups
-	if a == nil || !o.timed || o.stray || (o.started && o.time.ms <= o.newest) {
-		return nil
+// Advance implements Windowed.
+func (o *queryOperator) Advance(_ int, ms int64, emit func(Row)) error {
+	if ms >= -timeMsMax && (!o.started || ms > o.newest) {
+		o.started, o.newest = true, min(ms, timeMsMax)
 	}
-	o.started, o.newest = true, o.time.ms
-	o.findDue()
+	if o.started { // windows that were adopted may have been closed with less lateness
+		o.groups.horizon = max(o.groups.horizon, o.newest-o.q.window.lateness)
+	}
 	return o.Flush(emit)
-}
-
-// findDue makes the cells pending that end at the watermark or before.
-func (o *queryOperator) findDue() {
-	a := o.groups
-	a.horizon = o.newest - o.q.window.lateness
-	if due := a.due(); due != nil {
-		o.pending = a.sorted(due, true)
-	}
 }
 
 // PauseWhen implements Flusher.
 func (o *queryOperator) PauseWhen(full func() bool) { o.full = full }
 
 // Pending implements Flusher.
-func (o *queryOperator) Pending() bool { return len(o.pending) > 0 }
+func (o *queryOperator) Pending() bool {
+	if o.groups == nil {
+		return false
+	}
+	g := o.groups.next()
+	return g != nil && g.end <= o.groups.horizon
+}
 
 // Flush implements Flusher.
 func (o *queryOperator) Flush(emit func(Row)) error {
-	for ; o.Pending(); o.pending = o.pending[1:] {
-		if o.full != nil && o.full() {
-			return nil
-		}
-		if err := o.close(o.pending[0], emit); err != nil {
+	for o.Pending() && (o.full == nil || !o.full()) {
+		if err := o.closeNext(emit); err != nil {
 			return err
 		}
 	}
-	o.pending = nil
 	return nil
 }
 
-// close gives a cell out and forgets it.
-func (o *queryOperator) close(r rank, emit func(Row)) (err error) {
+// closeNext gives the next row, and forgets its window.
+func (o *queryOperator) closeNext(emit func(Row)) (err error) {
 	a := o.groups
-	if o.row, err = a.appendAggregate(o.row[:0], r.cell); err != nil {
+	g, cells := a.next(), a.cellsOfNext()
+	if o.row, err = a.appendAggregate(o.row[:0], g, cells); err != nil {
 		return err
 	}
-	g := &a.groups[a.cells[r.cell].group]
-	row := Row{TimeMs: uint64(max(r.end-1, 0)), JSON: o.row}
+	row := Row{TimeMs: uint64(max(g.end-1, 0)), JSON: o.row}
 	if len(o.q.groups) > 0 {
-		row.Key = o.q.appendKeyText(nil, g.key, true)
+		row.Key = o.q.appendKeyText(nil, a.keys.get(g.key), true)
 	}
 	emit(row)
-	if o.q.window.sessions() {
-		i := slices.Index(g.sessions, r.cell)
-		g.sessions = slices.Delete(g.sessions, i, i+1)
-	}
-	a.dropCell(r.cell)
+	a.closeNext(cells)
+	o.worked = true
 	return nil
-}
-
-// AppendState implements Operator.
-//
-//	version u8 | fingerprint of the query u64 | started u8, newest zigzag | scanned, matched, skipped, late uvarint |
-//	cells uvarint, each: length uvarint, key of the group | start zigzag | last − start uvarint |
-//	  per measure: what it needs (measurestate.go)
-//
-// Cells are ordered by start, then key, so that equal states are equal bytes.
-func (o *queryOperator) AppendState(b []byte) []byte {
-	if o.counts == (Counts{}) {
-		return b
-	}
-	b = append(b, queryStateVersion)
-	if o.Pending() {
-		b[len(b)-1] |= queryStatePending
-	}
-	b = binary.LittleEndian.AppendUint64(b, o.q.fingerprint())
-	b = appendBool(b, o.started)
-	b = binary.AppendVarint(b, o.newest)
-	for _, n := range []uint64{o.counts.Scanned, o.counts.Matched, o.counts.Skipped, o.counts.Late} {
-		b = binary.AppendUvarint(b, n)
-	}
-	if o.groups == nil {
-		return binary.AppendUvarint(b, 0)
-	}
-	return o.groups.appendCells(b)
-}
-
-// appendCells encodes all cells.
-func (a *aggregation) appendCells(b []byte) []byte {
-	cells := a.live()
-	slices.SortFunc(cells, func(c, d uint32) int {
-		x, y := &a.cells[c], &a.cells[d]
-		return cmp.Or(cmp.Compare(x.start, y.start), cmp.Compare(a.groups[x.group].key, a.groups[y.group].key))
-	})
-	b = binary.AppendUvarint(b, uint64(len(cells)))
-	for _, c := range cells {
-		at := &a.cells[c]
-		key := a.groups[at.group].key
-		b = append(binary.AppendUvarint(b, uint64(len(key))), key...)
-		b = binary.AppendVarint(b, at.start)
-		b = binary.AppendUvarint(b, uint64(at.last-at.start))
-		sums := a.sumsOf(c)
-		for i := range sums {
-			b = sums[i].appendState(b, a.q.measures[i].op)
-		}
-	}
-	return b
-}
-
-// Restore implements Operator.
-func (o *queryOperator) Restore(state []byte) error {
-	if len(state) == 0 {
-		return nil
-	}
-	r := codec.NewReader(state)
-	version := r.Uint8()
-	if version&^queryStatePending != queryStateVersion {
-		return fmt.Errorf("%w: version %d", errState, version)
-	}
-	if r.Uint64() != o.q.fingerprint() {
-		return fmt.Errorf("%w: fingerprint mismatch", errState)
-	}
-	o.started, o.newest = r.Bool(), r.Varint()
-	for _, n := range []*uint64{&o.counts.Scanned, &o.counts.Matched, &o.counts.Skipped, &o.counts.Late} {
-		*n = r.Uvarint()
-	}
-	if o.newest < -timeMsMax || o.newest > timeMsMax || o.counts == (Counts{}) {
-		return errState
-	}
-	count := r.Uvarint()
-	if count > 0 && (o.groups == nil || !o.started) {
-		return errState
-	}
-	for ; count > 0 && !r.Failed(); count-- {
-		o.restoreCell(&r)
-	}
-	if !r.Done() {
-		return errState
-	}
-	if o.groups != nil && o.started {
-		o.findDue()
-	}
-	if o.Pending() != (version&queryStatePending != 0) {
-		return errState
-	}
-	return nil
-}
-
-// restoreCell reads one cell; what cannot be one makes r fail.
-func (o *queryOperator) restoreCell(r *codec.Reader) {
-	a := o.groups
-	key := r.Prefixed()
-	start := r.Varint()
-	length := r.Uvarint()
-	if r.Failed() || !o.checkKey(key) || start < -2*timeMsMax || start > timeMsMax || length > 2*timeMsMax {
-		r.Fail()
-		return
-	}
-	a.key = append(a.key[:0], key...)
-	id := a.groupOf()
-	c, ok := o.placeCell(id, start, start+int64(length))
-	if !ok {
-		r.Fail()
-		return
-	}
-	sums := a.sumsOf(c)
-	for i := range sums {
-		sums[i].restore(r, &o.scan, o.q.measures[i].op)
-		a.grow(len(sums[i].best.text))
-	}
-}
-
-// placeCell makes a cell, if there can be one: aligned, not twice, sessions by rising start and a gap apart.
-func (o *queryOperator) placeCell(id uint32, start, last int64) (c uint32, ok bool) {
-	a, w := o.groups, &o.q.window
-	g := &a.groups[id]
-	if !w.sessions() {
-		if _, twice := a.names[cellName{id, start}]; twice || last != start || start%w.advance != 0 {
-			return 0, false
-		}
-		return a.cellOf(id, start), true
-	}
-	if n := len(g.sessions); (n > 0 && start-a.cells[g.sessions[n-1]].last < w.size) || last > timeMsMax {
-		return 0, false
-	}
-	c = a.newCell(id, start)
-	a.cells[c].last = last
-	a.groups[id].sessions = append(a.groups[id].sessions, c)
-	return c, true
-}
-
-// checkKey reports whether b is a group's key.
-func (o *queryOperator) checkKey(b []byte) bool {
-	r := codec.NewReader(b)
-	var again []byte
-	for range o.q.groups {
-		v := readCheckedValue(&r, &o.scan)
-		again = appendStoredKey(again, v)
-	}
-	return !r.Failed() && string(again) == string(b)
 }

@@ -65,9 +65,10 @@ func (f *continuous) restart() {
 	if got := again.AppendState(nil); !bytes.Equal(got, kept) {
 		f.t.Fatalf("a state that was restored is another:\n%x\n%x", kept, got)
 	}
-	if had, has := f.op.(*queryOperator).groups, again.(*queryOperator).groups; had != nil && had.memory != has.memory {
+	if had, has := f.op.(*queryOperator).groups, again.(*queryOperator).groups; had != nil &&
+		had.countedBytes() != has.countedBytes() {
 		f.t.Fatalf("windows that take %d bytes take %d where they were restored: the limit depends on restarts",
-			had.memory, has.memory)
+			had.countedBytes(), has.countedBytes())
 	}
 	f.op = again
 }
@@ -192,10 +193,8 @@ func TestClosedWindowsAreForgotten(t *testing.T) {
 			f.rows = f.rows[:0]
 		}
 		a := f.op.(*queryOperator).groups
-		if len(a.groups) > 30 || len(a.cells) > 80 || len(a.ids) > 30 || len(a.names) > 80 ||
-			len(a.closing.entries) > 200 {
-			t.Errorf("%s: %d groups, %d cells, %d, %d, %d",
-				window, len(a.groups), len(a.cells), len(a.ids), len(a.names), len(a.closing.entries))
+		if a.groups.slots.len > 30 || a.cells.cells.len > 80 || a.closing.cap > 32 {
+			t.Errorf("%s: %d groups, %d cells, %d", window, a.groups.slots.len, a.cells.cells.len, a.closing.cap)
 		}
 		if n := len(f.op.AppendState(nil)); n > 4000 {
 			t.Errorf("%s: the state has %d bytes", window, n)
@@ -230,8 +229,8 @@ func TestOpenWindowsAreBounded(t *testing.T) {
 		err = f.op.Push(0, user(users), func(Row) {})
 	}
 	a := f.op.(*queryOperator).groups
-	if err == nil || !strings.Contains(err.Error(), "state too large") || a.memory > 300<<20 {
-		t.Errorf("%d users in %d windows take %d bytes: %v", users, len(a.cells), a.memory, err)
+	if err == nil || !strings.Contains(err.Error(), "state too large") || a.countedBytes() > 300<<20 {
+		t.Errorf("%d users in %d windows take %d bytes: %v", users, a.cells.count, a.countedBytes(), err)
 	}
 }
 

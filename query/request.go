@@ -115,6 +115,8 @@ type Window struct {
 	GapMs             *int64  `json:"gap_ms"`
 	TsField           *string `json:"ts_field"` // nil: the log's time
 	AllowedLatenessMs *int64  `json:"allowed_lateness_ms"`
+	IdleTimeoutMs     *int64  `json:"idle_timeout_ms"`
+	MaxAheadMs        *int64  `json:"max_ahead_ms"`
 }
 
 // Aggregate says what is computed.

@@ -40,25 +40,24 @@ func (r *Result) AppendJSON(b []byte) []byte {
 	return append(b, ']')
 }
 
-// appendAggregate appends the object of one cell.
-func (a *aggregation) appendAggregate(b []byte, c uint32) ([]byte, error) {
-	at, from := &a.cells[c], len(b)
-	key := a.groups[at.group].key
+// appendAggregate appends the object of a group's next window, whose cells these are.
+func (a *aggregation) appendAggregate(b []byte, g *group, cells []int32) ([]byte, error) {
+	key, from := a.keys.get(g.key), len(b)
 	b = append(b, '{')
 	b = a.q.appendGroup(b, key)
 	if !a.q.window.none() {
 		b = append(b, `,"window_start_ms":`...)
-		b = strconv.AppendInt(b, at.start, 10)
+		b = strconv.AppendInt(b, g.start, 10)
 		b = append(b, `,"window_end_ms":`...)
-		b = strconv.AppendInt(b, a.end(c), 10)
+		b = strconv.AppendInt(b, g.end, 10)
 	}
 	var overflowed []byte
-	sums := a.sumsOf(c)
 	for i := range a.q.measures {
 		m := &a.q.measures[i]
 		b = append(append(b, ','), m.label...)
 		var fits bool
-		if b, fits = sums[i].appendJSON(b, m.op); !fits {
+		sum := a.merged(cells, i)
+		if b, fits = sum.appendJSON(b, m.op); !fits {
 			overflowed = jsonscan.AppendString(append(overflowed, ','), []byte(m.name))
 		}
 		if len(b)-from > a.textMax {
@@ -72,7 +71,7 @@ func (a *aggregation) appendAggregate(b []byte, c uint32) ([]byte, error) {
 }
 
 // appendGroup appends `"key":"…","group":{…}`.
-func (q *Query) appendGroup(b []byte, key string) []byte {
+func (q *Query) appendGroup(b []byte, key []byte) []byte {
 	b = append(b, `"key":`...)
 	b = jsonscan.AppendString(b, validUTF8(q.appendKeyText(nil, key, false)))
 	b = append(b, `,"group":{`...)
@@ -88,7 +87,7 @@ func (q *Query) appendGroup(b []byte, key string) []byte {
 
 // appendKeyText appends a group as `f1=v1|f2=v2`. The message key of a pipeline's row must be unique: there a string is
 // quoted if it could be taken for another value, or for the end of one.
-func (q *Query) appendKeyText(b []byte, key string, unique bool) []byte {
+func (q *Query) appendKeyText(b []byte, key []byte, unique bool) []byte {
 	var scan jsonscan.Scanner
 	for i, v := range q.groupValues(key) {
 		if i > 0 {

@@ -217,7 +217,7 @@ func (r *execution) full(m *Message) string {
 		return "limit"
 	case r.groups == nil && l.Rows > 0 && found.rowCount >= l.Rows:
 		return "rows"
-	case r.groups != nil && l.StateBytes > 0 && r.groups.memory > l.StateBytes:
+	case r.groups != nil && l.StateBytes > 0 && r.groups.countedBytes() > l.StateBytes:
 		return "memory"
 	case l.OutputBytes > 0 && r.outputBytes() > l.OutputBytes:
 		return "output"
@@ -230,7 +230,7 @@ func (r *execution) full(m *Message) string {
 func (r *execution) outputBytes() int {
 	n := len(r.result.rows)
 	if r.groups != nil {
-		n += r.groups.shown
+		n += r.groups.shownBytes()
 	}
 	return n
 }
@@ -301,17 +301,21 @@ func (r *execution) finish() (*Result, error) {
 	}
 	a := r.groups
 	if a.q.window.none() && len(a.q.groups) == 0 { // the one global group is there without messages, too
-		a.key = a.key[:0]
-		a.cellOf(a.groupOf(), 0)
+		a.cellOf(a.groupOf(nil), 0, 0)
 	}
-	for i, c := range a.sorted(a.live(), false) {
-		if i > 0 {
+	for id := range a.groups.count { // none has been removed
+		a.schedule(id)
+	}
+	for g := a.next(); g != nil; g = a.next() {
+		if len(r.result.aggregates) > 0 {
 			r.result.aggregates = append(r.result.aggregates, ',')
 		}
+		cells := a.cellsOfNext()
 		var err error
-		if r.result.aggregates, err = a.appendAggregate(r.result.aggregates, c.cell); err != nil {
+		if r.result.aggregates, err = a.appendAggregate(r.result.aggregates, g, cells); err != nil {
 			return nil, err
 		}
+		a.closeNext(cells)
 		if len(r.result.aggregates) > a.textMax {
 			return nil, errAggregatesTooLarge
 		}

@@ -42,6 +42,9 @@ func (w *Window) compile(fields *fieldSet) (window, error) {
 			return c, err
 		}
 	}
+	if err := w.timeOptions().check(); err != nil {
+		return c, err
+	}
 	switch kind {
 	case "tumbling":
 		c.size, c.advance = *w.SizeMs, *w.SizeMs

@@ -1,75 +1,137 @@
 package query
 
 import (
-	"cmp"
-	"slices"
+	"bytes"
+
+	"ayder/internal/codec"
 )
 
-// closeHeap is a heap of cells ordered by window end. A session's end may advance after it was pushed; the entry is
-// then pushed again when it reaches the top, so that a message costs no heap update.
-type closeHeap struct{ entries []closeEntry }
-
-type closeEntry struct {
-	end        int64
-	cell       uint32
-	generation uint32 // of the cell when it was put here
-}
-
-func (h *closeHeap) push(e closeEntry) {
-	h.entries = append(h.entries, e)
-	for i := len(h.entries) - 1; i > 0; {
-		up := (i - 1) / 2
-		if h.entries[up].end <= h.entries[i].end {
-			return
-		}
-		h.entries[up], h.entries[i] = h.entries[i], h.entries[up]
-		i = up
+// next returns the group that has the next row, or nil.
+//
+// The heap orders groups as their rows are ordered, so a million windows that end together close one by one, with no
+// list of them to be made and sorted.
+func (a *aggregation) next() *group {
+	if a.closing.len == 0 {
+		return nil
 	}
+	return a.groups.at(*a.closing.at(0))
 }
 
-func (h *closeHeap) pop() closeEntry {
-	first, last := h.entries[0], len(h.entries)-1
-	h.entries[0] = h.entries[last]
-	h.entries = h.entries[:last]
-	for i := 0; ; {
-		least := i
-		for _, down := range [...]int{2*i + 1, 2*i + 2} {
-			if down < last && h.entries[down].end < h.entries[least].end {
-				least = down
+// closesBefore orders rows by the window's end (not in a batch run), its start, and the group's values.
+func (a *aggregation) closesBefore(g, h *group) bool {
+	switch {
+	case a.continuous && g.end != h.end:
+		return g.end < h.end
+	case g.start != h.start:
+		return g.start < h.start
+	}
+	x, y := a.keys.get(g.key), a.keys.get(h.key)
+	for r, s := codec.NewReader(x), codec.NewReader(y); r.Len() > 0; {
+		if order := readValue(&r).Order(readValue(&s)); order != 0 {
+			return order < 0
+		}
+	}
+	return bytes.Compare(x, y) < 0 // such as a local time and the same in UTC
+}
+
+// schedule finds the window of a group that closes first, and puts the group in its place in the heap.
+func (a *aggregation) schedule(id int32) {
+	s, root := &a.cells, a.groups.at(id).root
+	c := s.head(root)
+	if a.upgraded && !a.q.window.sessions() {
+		a.near = s.appendUntil(a.near[:0], root, s.at(c).last+a.spread())
+		for _, other := range a.near {
+			if s.at(other).first < s.at(c).first {
+				c = other
 			}
 		}
-		if least == i {
-			return first
-		}
-		h.entries[i], h.entries[least] = h.entries[least], h.entries[i]
-		i = least
 	}
+	a.scheduleAt(id, c)
 }
 
-// dropMerged takes out the entries of sessions that became part of others, where they are more than the rest.
-func (a *aggregation) dropMerged() {
-	h := a.closing
-	if h == nil || len(h.entries) < 2*(len(a.cells)-len(a.freeCells))+closingKept {
+// scheduleAt is schedule for a group whose next window is the first of c.
+func (a *aggregation) scheduleAt(id, c int32) {
+	g := a.groups.at(id)
+	at := a.cells.at(c)
+	w := &a.q.window
+	start, end := at.first, at.first+w.size
+	if w.sessions() {
+		end = at.last + w.size
+	}
+	if g.place == none {
+		g.place = a.closing.push(id)
+	} else if start == g.start && end == g.end {
 		return
 	}
-	h.entries = slices.DeleteFunc(h.entries, func(e closeEntry) bool {
-		return a.cells[e.cell].generation != e.generation
-	})
-	slices.SortFunc(h.entries, func(e, f closeEntry) int { return cmp.Compare(e.end, f.end) }) // which is a heap
+	g.start, g.end = start, end
+	a.sift(id, g.place)
 }
 
-// due takes the cells out whose windows end at the horizon or before.
-func (a *aggregation) due() (cells []uint32) {
-	h := a.closing
-	for len(h.entries) > 0 && h.entries[0].end <= a.horizon {
-		e := h.pop()
-		switch {
-		case a.cells[e.cell].generation != e.generation: // it became part of another session
-		case a.end(e.cell) > e.end:
-			h.push(closeEntry{a.end(e.cell), e.cell, e.generation})
-		default:
-			cells = append(cells, e.cell)
+// sift puts a group into the heap, at a vacant place or above or below it.
+//
+// The vacancy first sinks to the bottom, and the group rises from there. Most belong near the bottom, so that halves
+// the comparisons.
+func (a *aggregation) sift(id, place int32) {
+	h := &a.closing
+	for place < h.len/2 {
+		child := 2*place + 1
+		if child+1 < h.len && a.closesBefore(a.groups.at(*h.at(child + 1)), a.groups.at(*h.at(child))) {
+			child++
+		}
+		a.put(*h.at(child), place)
+		place = child
+	}
+	for g := a.groups.at(id); place > 0; {
+		parent := (place - 1) / 2
+		if !a.closesBefore(g, a.groups.at(*h.at(parent))) {
+			break
+		}
+		a.put(*h.at(parent), place)
+		place = parent
+	}
+	a.put(id, place)
+}
+
+func (a *aggregation) put(id, place int32) { *a.closing.at(place), a.groups.at(id).place = id, place }
+
+// cellsOfNext returns the cells of the next row. They are valid until closeNext.
+func (a *aggregation) cellsOfNext() []int32 {
+	s, g := &a.cells, a.next()
+	if a.q.window.sessions() {
+		a.near = append(a.near[:0], s.head(g.root))
+		return a.near
+	}
+	a.near = s.appendUntil(a.near[:0], g.root, g.start+a.spread())
+	cells := a.near[:0]
+	for _, c := range a.near {
+		if s.at(c).first == g.start {
+			cells = append(cells, c)
 		}
 	}
 	return cells
+}
+
+// closeNext forgets the window of the next row, whose cells these are, and its group if that was the last.
+func (a *aggregation) closeNext(cells []int32) {
+	id, w := *a.closing.at(0), &a.q.window
+	g := a.groups.at(id)
+	for _, c := range cells {
+		at := a.cells.at(c)
+		if w.sessions() || at.first == at.last {
+			a.dropCell(g, c)
+		} else if same := a.findCell(id, at.first+w.advance, at.last); same != none {
+			a.mergeCells(g, same, c)
+		} else {
+			a.cells.setRange(at, at.first+w.advance, at.last)
+		}
+	}
+	if g.root != none {
+		a.schedule(id)
+		return
+	}
+	a.keys.release(g.key)
+	a.groups.remove(id)
+	if last := a.closing.pop(); last != id {
+		a.sift(last, 0)
+	}
 }

@@ -1,21 +1,26 @@
 package query
 
-// arenaChunkBytes is what is allocated at once; longer data has a chunk of its own.
-const arenaChunkBytes = 64 << 10
+// The sizes of chunks double from the first to the full one, so that a small pipeline stays small. Long data has a
+// chunk of its own.
+const (
+	arenaFirstChunkBytes = 256
+	arenaChunkBytes      = 64 << 10
+)
 
 // arenaSparesMax is how many empty chunks are kept.
 const arenaSparesMax = 16
 
-// arena holds the bytes of messages that wait for a partner, in chunks of 64 KiB that are filled in order. Messages
+// arena holds the keys of groups, or the messages that wait for a partner, in chunks that are filled in order. They
 // leave in roughly the order they arrive, and an empty chunk is reused, so a join stops allocating once it has filled
-// one window. A long-lived message pins its chunk; if such chunks make up most of the arena, joinBuffer.compact moves
-// the live messages to a new one.
+// one window. A long-lived span pins its chunk; if such chunks make up most of the arena, its user moves all spans.
 type arena struct {
-	chunks []arenaChunk
-	spares []int32 // empty, with memory
-	unused []int32 // without memory
-	open   int32   // the one that is filled
-	bytes  int     // of all chunks that have memory
+	chunks    []arenaChunk
+	spares    []int32 // empty, with memory
+	unused    []int32 // without memory
+	open      int32   // the one that is filled
+	openBytes int     // its size; 0: there is none yet
+	bytes     int     // of all chunks that have memory
+	used      int     // by spans
 }
 
 type arenaChunk struct {
@@ -42,6 +47,7 @@ func (a *arena) keep(parts ...[]byte) arenaSpan {
 		c.data = append(c.data, p...)
 	}
 	c.live++
+	a.used += n
 	return s
 }
 
@@ -52,36 +58,52 @@ func (a *arena) get(s arenaSpan) []byte { return a.chunks[s.chunk].data[s.at : s
 func (a *arena) release(s arenaSpan) {
 	c := &a.chunks[s.chunk]
 	c.live--
+	a.used -= int(s.n)
 	if c.live > 0 {
 		return
 	}
 	c.data = c.data[:0]
-	if s.chunk != a.open {
+	if s.chunk != a.open || a.openBytes == 0 {
 		a.retire(s.chunk)
 	}
 }
+
+// isFragmented reports whether it is time to move all spans. That costs no more than those did that have left.
+func (a *arena) isFragmented() bool { return a.bytes > 2*a.used+2*arenaSparesMax*arenaChunkBytes }
+
+// move takes a span out of a chunk that it may be pinning.
+func (a *arena) move(s *arenaSpan) {
+	if old := *s; old.n <= arenaChunkBytes/4 {
+		*s = a.keep(a.get(old))
+		a.release(old)
+	}
+}
+
+func (a *arena) footprint() footprint { return footprint{a.bytes, a.used} }
 
 // chunkFor returns a chunk that n bytes fit in.
 func (a *arena) chunkFor(n int) int32 {
 	if n > arenaChunkBytes/4 {
 		return a.newChunk(n)
 	}
-	if len(a.chunks) > 0 {
-		if c := &a.chunks[a.open]; cap(c.data)-len(c.data) >= n {
+	if a.openBytes > 0 {
+		c := &a.chunks[a.open]
+		if cap(c.data)-len(c.data) >= n {
 			return a.open
 		}
+		if c.live == 0 { // otherwise it is retired with its last span
+			a.retire(a.open)
+		}
 	}
-	a.open = a.next() // what was open is full of what lives, and is retired with the last of it
+	if last := len(a.spares) - 1; last >= 0 {
+		a.open = a.spares[last]
+		a.openBytes = arenaChunkBytes
+		a.spares = a.spares[:last]
+		return a.open
+	}
+	a.openBytes = min(max(arenaFirstChunkBytes, 2*a.openBytes, n), arenaChunkBytes)
+	a.open = a.newChunk(a.openBytes)
 	return a.open
-}
-
-func (a *arena) next() int32 {
-	if n := len(a.spares); n > 0 {
-		id := a.spares[n-1]
-		a.spares = a.spares[:n-1]
-		return id
-	}
-	return a.newChunk(arenaChunkBytes)
 }
 
 func (a *arena) newChunk(size int) int32 {

@@ -1,0 +1,269 @@
+package query
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"ayder/internal/codec"
+)
+
+const (
+	queryStateVersion = 1
+	queryStatePending = 0x80 // added to the version: some cells are closed, and their rows are still to be given
+)
+
+// errState: what is to be restored was not written by this operator.
+var errState = errors.New("the state is damaged or belongs to another query")
+
+// AppendState implements Operator.
+//
+//	version u8 | fingerprint of the query u64 | started u8, newest zigzag | scanned, matched, skipped, late uvarint |
+//	cells uvarint, each: length uvarint, key of the group | start zigzag | last − start uvarint |
+//	  per measure: what it needs (measurestate.go)
+//
+// Cells are ordered by start, then key, so that equal states are equal bytes.
+func (o *queryOperator) AppendState(b []byte) []byte {
+	mustNotBeUpgraded(o.upgraded)
+	if o.counts == (Counts{}) {
+		return b
+	}
+	b = append(b, queryStateVersion)
+	if o.Pending() {
+		b[len(b)-1] |= queryStatePending
+	}
+	b = o.appendProgress(binary.LittleEndian.AppendUint64(b, o.q.fingerprint()))
+	if o.groups == nil {
+		return binary.AppendUvarint(b, 0)
+	}
+	return o.groups.appendCells(b)
+}
+
+// appendProgress encodes the time and the counts.
+func (o *queryOperator) appendProgress(b []byte) []byte {
+	b = binary.AppendVarint(appendBool(b, o.started), o.newest)
+	for _, n := range []uint64{o.counts.Scanned, o.counts.Matched, o.counts.Skipped, o.counts.Late} {
+		b = binary.AppendUvarint(b, n)
+	}
+	return b
+}
+
+func (o *queryOperator) readProgress(r *codec.Reader) {
+	o.started, o.newest = r.Bool(), r.Varint()
+	for _, n := range []*uint64{&o.counts.Scanned, &o.counts.Matched, &o.counts.Skipped, &o.counts.Late} {
+		*n = r.Uvarint()
+	}
+	r.Require(inTime(o.newest))
+}
+
+// appendCells encodes all cells.
+func (a *aggregation) appendCells(b []byte) []byte {
+	type keyed struct {
+		key  []byte
+		cell int32
+	}
+	s, all := &a.cells, make([]keyed, 0, a.cells.count)
+	for place := range a.closing.len {
+		g := a.groups.at(*a.closing.at(place))
+		for c := s.head(g.root); c != none; c = s.after(g.root, c) {
+			all = append(all, keyed{a.keys.get(g.key), c})
+		}
+	}
+	slices.SortFunc(all, func(x, y keyed) int {
+		return cmp.Or(cmp.Compare(s.at(x.cell).first, s.at(y.cell).first), bytes.Compare(x.key, y.key))
+	})
+	b = binary.AppendUvarint(b, uint64(len(all)))
+	for _, c := range all {
+		b = a.appendCell(append(binary.AppendUvarint(b, uint64(len(c.key))), c.key...), c.cell)
+	}
+	return b
+}
+
+// appendCell encodes a cell without its group.
+func (a *aggregation) appendCell(b []byte, c int32) []byte {
+	at := a.cells.at(c)
+	b = binary.AppendUvarint(binary.AppendVarint(b, at.first), uint64(at.last-at.first))
+	var sum accumulator
+	for i := range a.q.measures {
+		op := a.q.measures[i].op
+		a.cells.load(c, i, &sum)
+		b = sum.appendState(b, op)
+		if a.upgraded && op.ranks() {
+			b = binary.AppendUvarint(b, sum.arrival)
+		}
+	}
+	return b
+}
+
+// Restore implements Operator.
+func (o *queryOperator) Restore(state []byte) error {
+	mustNotBeUpgraded(o.upgraded)
+	if len(state) == 0 {
+		return nil
+	}
+	r := codec.NewReader(state)
+	version := r.Uint8()
+	if version&^queryStatePending != queryStateVersion {
+		return fmt.Errorf("%w: version %d", errState, version)
+	}
+	if r.Uint64() != o.q.fingerprint() {
+		return fmt.Errorf("%w: fingerprint mismatch", errState)
+	}
+	o.readProgress(&r)
+	count := r.Uvarint()
+	if o.counts == (Counts{}) || (count > 0 && (o.groups == nil || !o.started)) {
+		return errState
+	}
+	for ; count > 0 && !r.Failed(); count-- {
+		o.readCell(&r, o.readGroup(&r, r.Uvarint()))
+	}
+	if !r.Done() {
+		return errState
+	}
+	if o.groups != nil && o.started {
+		o.groups.horizon = o.newest - o.q.window.lateness
+	}
+	if o.Pending() != (version&queryStatePending != 0) {
+		return errState
+	}
+	return nil
+}
+
+// readGroup reads a key of that length, and returns its group; what cannot be a key makes r fail.
+func (o *queryOperator) readGroup(r *codec.Reader, length uint64) int32 {
+	a, key := o.groups, r.Bytes(length)
+	values := codec.NewReader(key)
+	a.key = a.key[:0]
+	for range o.q.groups {
+		a.key = appendStoredKey(a.key, readCheckedValue(&values, &o.scan))
+	}
+	r.Require(!values.Failed() && bytes.Equal(a.key, key))
+	if r.Failed() {
+		return none
+	}
+	return a.groupOf(key)
+}
+
+// readCell reads what appendCell wrote; what cannot be a cell of that group makes r fail.
+func (o *queryOperator) readCell(r *codec.Reader, id int32) {
+	a := o.groups
+	first, length := r.Varint(), r.Uvarint()
+	r.Require(id != none && first >= -2*timeMsMax && first <= timeMsMax && length <= 2*timeMsMax)
+	last := first + int64(length)
+	if r.Failed() || !a.canHave(id, first, last) {
+		r.Fail()
+		return
+	}
+	c := a.newCell(id, first, last)
+	for i := range o.q.measures {
+		var sum accumulator
+		op := o.q.measures[i].op
+		sum.restore(r, &o.scan, op)
+		if a.upgraded && op.ranks() {
+			sum.arrival = r.Uvarint()
+		}
+		a.cells.store(c, i, &sum)
+	}
+}
+
+// canHave reports whether a group can get such a cell: aligned, not twice, sessions by rising start and a gap apart.
+func (a *aggregation) canHave(id int32, first, last int64) bool {
+	switch w := &a.q.window; {
+	case last > timeMsMax:
+		return false
+	case w.sessions():
+		return a.sessionAfter(id, first) == none
+	default:
+		return first%w.advance == 0 && last%w.advance == 0 && last-first < a.spread() &&
+			a.findCell(id, first, last) == none
+	}
+}
+
+// Save implements Operator. docs/FORMAT.md has the format.
+//
+// Groups are in the order of the heap, so that loading them moves none.
+func (o *queryOperator) Save() func([]byte, int) ([]byte, bool) {
+	a, begun := o.groups, false
+	place, c := int32(0), none // the next cell; none: the first of the group in that place
+	return func(b []byte, bytes int) ([]byte, bool) {
+		from := len(b)
+		if !begun {
+			b, begun = o.appendHead(b), true
+		}
+		for a != nil && place < a.closing.len {
+			if len(b)-from >= max(bytes, 1) {
+				return b, false
+			}
+			g := a.groups.at(*a.closing.at(place))
+			if c == none {
+				c = a.cells.head(g.root)
+				b = append(binary.AppendUvarint(b, uint64(g.key.n)+1), a.keys.get(g.key)...)
+			} else {
+				b = append(b, 0)
+			}
+			b = a.appendCell(b, c)
+			if c = a.cells.after(g.root, c); c == none {
+				place++
+			}
+		}
+		return b, true
+	}
+}
+
+// appendHead encodes what a saved state has before its cells.
+func (o *queryOperator) appendHead(b []byte) []byte {
+	b = o.appendProgress(appendSavedStart(b, o.q.meaning()))
+	if a := o.groups; a != nil {
+		b = binary.AppendVarint(b, a.horizon)
+		b = binary.AppendUvarint(b, a.arrivals)
+		b = binary.AppendUvarint(b, uint64(a.cells.count))
+	}
+	return b
+}
+
+// Load implements Operator.
+func (o *queryOperator) Load(piece []byte) (last bool, err error) {
+	r := codec.NewReader(piece)
+	if o.unloaded == 0 {
+		o.Upgrade()
+		o.readHead(&r)
+	}
+	for ; o.unloaded > 0 && r.Len() > 0; o.unloaded-- {
+		if length := r.Uvarint(); length > 0 {
+			o.loading = o.readGroup(&r, length-1)
+		}
+		o.readCell(&r, o.loading)
+	}
+	if !r.Done() {
+		return false, errState
+	}
+	return o.unloaded == 0, nil
+}
+
+func (o *queryOperator) readHead(r *codec.Reader) {
+	readSavedStart(r, o.q.meaning())
+	o.readProgress(r)
+	if a := o.groups; a != nil {
+		a.horizon = r.Varint()
+		a.arrivals = r.Uvarint()
+		o.unloaded = r.Uvarint()
+		r.Require(a.horizon <= timeMsMax)
+	}
+	o.loading = none
+}
+
+// StateBytes implements Operator.
+func (o *queryOperator) StateBytes() int {
+	var head [savedHeadBytesMax]byte
+	n := savedStartBytes + len(o.appendProgress(head[:0]))
+	a := o.groups
+	if a == nil {
+		return n
+	}
+	n += varintBytes(a.horizon) + uvarintBytes(a.arrivals) + uvarintBytes(uint64(a.cells.count))
+	n += a.keys.used + a.keys.used/127 // a long key's length takes more than the byte that each cell has for it
+	return n + int(a.cells.count)*(1+a.cells.emptySavedBytes()) + a.cells.savedBytes
+}
