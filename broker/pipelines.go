@@ -84,6 +84,8 @@ func (c *Call) pipelineSpec(name string, d eval.Definition) (*engine.PipelineSpe
 	spec := &engine.PipelineSpec{Name: name, Text: text}
 	for _, in := range inputs {
 		switch t := in.Topic(); {
+		case t == nil:
+			return nil, problem.BadQuery.With("a pipeline cannot read a pattern")
 		case t.Mode() == engine.Rocket:
 			return nil, problem.NeedsSealed.With(
 				"a pipeline's inputs must be sealed topics: topic %q keeps its messages in memory only", t.Name())

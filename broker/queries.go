@@ -43,9 +43,6 @@ func isRocket(t *engine.Topic) bool { return t.Mode() == engine.Rocket }
 
 // inputs finds where the sources of a pipeline begin.
 func (c *Call) inputs(sources []*query.Source) ([]eval.Input, error) {
-	if slices.ContainsFunc(sources, func(s *query.Source) bool { return s.Pattern != "" }) {
-		return nil, problem.BadQuery.With("a pipeline cannot read a pattern")
-	}
 	inputs, err := c.findInputs(sources)
 	if err != nil {
 		return nil, err

@@ -156,6 +156,16 @@ func (in *Input) SeekGroup(p *engine.Partition) {
 
 // ForPipeline is the input as the engine keeps it.
 func (in *Input) ForPipeline() engine.PipelineInput {
+	if in.pattern != nil {
+		p := engine.PipelineInput{Pattern: in.pattern}
+		for _, e := range in.extents {
+			if e.first > 0 && !in.partition(e.stream).Rocket() {
+				p.Starts = append(p.Starts,
+					engine.PipelinePosition{Topic: e.topic, Partition: e.stream.Partition, Offset: e.first})
+			}
+		}
+		return p
+	}
 	p := engine.PipelineInput{Topic: in.Topic().ID(), All: in.source.Partition == nil}
 	if !p.All {
 		p.Partition = *in.source.Partition
