@@ -85,12 +85,18 @@ func (e *Engine) needsAll(name, use string) error {
 // admitCompaction enters a topic, which may be new, whose compaction is about to be turned on.
 func (e *Engine) admitCompaction(id uint32, name string) error {
 	const not = "topic %q cannot be compacted: "
-	if t := e.TopicByID(id); t != nil && t.spec.OnlyUnfinished {
+	t := e.TopicByID(id)
+	if t != nil && t.spec.OnlyUnfinished {
 		return t.spec.checkUnfinished(true)
 	}
 	for _, p := range e.Pipelines() {
-		if slices.ContainsFunc(p.spec.Inputs, func(in PipelineInput) bool { return in.Topic == id }) {
-			return conflict(not+"pipeline %q needs all its messages", name, p.spec.Name)
+		if p.spec.DeadLetters.Topic == id {
+			return conflict(not+"a pipeline keeps its dead letters there", name)
+		}
+		for source := 0; t != nil && source < len(p.spec.Inputs); source++ { // patterns leave a new one out
+			if reads, _ := e.PipelineReads(&p.spec, source, t); reads {
+				return conflict(not+"pipeline %q needs all its messages", name, p.spec.Name)
+			}
 		}
 	}
 	e.conflicts.mu.Lock()

@@ -14,12 +14,14 @@ func (e *Engine) Obsolete(sec *record.Section, groups map[string]bool) bool {
 	case record.SectionTopicCreate:
 		return e.catalogue.deleted(sec.Stream.Topic)
 	case record.SectionPipelineCreate:
-		return e.pipelines.now().deleted(uint32(sec.Base))
+		list := e.pipelines.now()
+		p := list.get(uint32(sec.Base))
+		return list.deleted(uint32(sec.Base)) || (p != nil && p.spec.IsExtended()) // its creator may have changed
 	case record.SectionGroupCommit, record.SectionGroupReset, record.SectionGroupDelete:
 		return !groups[string(sec.Body)]
 	case record.SectionTopicDelete, record.SectionTopicGrow, record.SectionFloor, record.SectionRetention,
 		record.SectionBoot, record.SectionPipelineDelete, record.SectionProducer, record.SectionForgetKeys,
-		record.SectionCompaction:
+		record.SectionCompaction, record.SectionJournaledStep:
 		return false // only numbers
 	case record.SectionSchema:
 		return false // never deleted

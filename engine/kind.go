@@ -86,7 +86,7 @@ func init() {
 		&schemaKind, &subjectKind, &definitionKind, &writerKind,
 		&topicKind, &ownerKind, &messageKind, &gapKind, &rocketKind, &retentionKind, &unfinishedKind,
 		&producerKind, &offsetKind, &memberKind, &kafkaGroupKind, &queueKind, &foreignKind, &pipelineKind, &stepKind,
-		&kvKind, &streamKind, &compactionKind, &configKind, &metadataKind, &controlKind, &requestKeyKind,
+		&journalKind, &kvKind, &streamKind, &compactionKind, &configKind, &metadataKind, &controlKind, &requestKeyKind,
 		&sessionKind, &compressedKind,
 	}
 	for i := range handlers {
@@ -133,6 +133,9 @@ func handlerOf(sec *record.Section) *handler {
 				return h
 			}
 		}
+	}
+	if sec.Type == record.SectionRecords && IsJournal(sec.Stream) {
+		return &journalRecords
 	}
 	return handlers[sec.Type]
 }

@@ -107,6 +107,18 @@ func stepPipeline(n uint64) func(*world) {
 	return func(w *world) { w.step(w.e.PipelineByID(1), step) }
 }
 
+// journalPipeline is step n, after one without a journal. With saved, its record is all of the state.
+func journalPipeline(n uint64, saved bool) func(*world) {
+	step := PipelineStep{Number: n, Journaled: true, Records: [][]byte{pathS}, Saved: saved, SavedFrom: n - 1}
+	step.Pages, step.Summary.Scanned = []PipelinePage{{From: n, To: n + 1}}, n
+	return func(w *world) { w.step(w.e.PipelineByID(1), step) }
+}
+
+func showProgress(e *Engine) any {
+	out := e.Partition(record.Stream{Topic: 2})
+	return out.owner.Steps().Progress(out, 1)
+}
+
 func joinGroup(id string) func(*world) {
 	member := Member{ID: id, SessionMs: 5000, Topics: []string{"t"}}
 	return func(w *world) { w.memberships().Join(w.opener(), groupG, member) }
@@ -412,12 +424,18 @@ var kindCases = map[*stateKind]kindCase{
 	},
 	&stepKind: {
 		steps: []func(*world){createPipeline("p", 0), stepPipeline(0), cutFirstMessage, stepPipeline(1)},
-		show: func(e *Engine) any {
-			out := e.Partition(record.Stream{Topic: 2})
-			return out.owner.Steps().Progress(out, 1)
+		show:  showProgress,
+		live:  bothMessages, // the journal holds the first one below the floor
+		cut:   []string{fmt.Sprintf(lostCommand, 7)},
+	},
+	&journalKind: {
+		steps: []func(*world){
+			createPipeline("p", 0), stepPipeline(0), journalPipeline(1, false), cutFirstMessage,
+			journalPipeline(2, true), journalPipeline(3, false),
 		},
-		live: bothMessages, // the journal holds the first one below the floor
-		cut:  []string{fmt.Sprintf(lostCommand, 7)},
+		show: showProgress,
+		live: "1/0@1 2147483649/2@1 2147483649/2@2", // the save has freed the first message and the first record
+		cut:  []string{fmt.Sprintf(lostCommand, 9)},
 	},
 	&kvKind: {
 		steps: []func(*world){

@@ -262,7 +262,7 @@ func (c kindCase) testLiveness(t *testing.T) {
 		for at := sec.Base; sec.Type == record.SectionRecords && at < sec.Base+uint64(sec.Count); at++ {
 			if kept && at >= first && list.Count(sec.Stream, at, at+1) == 1 {
 				live = append(live, fmt.Sprintf("%d/%d@%d", sec.Stream.Topic, sec.Stream.Partition, at))
-				internal = internal || IsInternal(sec.Stream)
+				internal = internal || ofFeature(sec.Stream)
 			}
 		}
 	}
@@ -276,7 +276,7 @@ func (c kindCase) testLiveness(t *testing.T) {
 	}
 	needed := w.e.NeededBefore(math.MaxUint64, func(record.Stream) uint64 { return math.MaxUint64 })
 	streams := slices.Collect(maps.Keys(needed))
-	if (len(streams) > 0) != (len(live) > 0) || slices.ContainsFunc(streams, IsInternal) != internal {
+	if (len(streams) > 0) != (len(live) > 0) || slices.ContainsFunc(streams, ofFeature) != internal {
 		t.Errorf("of a lost front, the state needs %v", needed)
 	}
 	for p := range SealedPartitions(w.e.AllTopics()) {
@@ -288,6 +288,9 @@ func (c kindCase) testLiveness(t *testing.T) {
 		t.Errorf("without internal streams, a start misses %q and a repair loses %q: %v", missing, lost, err)
 	}
 }
+
+// ofFeature reports whether a stream has other records than messages.
+func ofFeature(s record.Stream) bool { return IsInternal(s) || IsJournal(s) }
 
 // heldEnds is what an open log would say of a stream.
 func (v *Salvager) heldEnds(s record.Stream) Range {

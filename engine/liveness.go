@@ -19,6 +19,9 @@ func (e *Engine) FloorOf(s record.Stream) (offset uint64, kept bool) {
 	if p := e.catalogue.partition(s); p != nil {
 		return p.Floor(), true
 	}
+	if IsJournal(s) {
+		return e.journalFloor(s)
+	}
 	return 0, !e.catalogue.deleted(s.Topic)
 }
 

@@ -35,6 +35,13 @@ func (e *Engine) NeededBefore(begin uint64, first func(record.Stream) uint64) ma
 			needed[p.stream] = r
 		}
 	}
+	for p, st := range e.journals {
+		s := p.Journal()
+		r := Range{e.SkipGaps(s, st.applied.JournalFirst), min(first(s), st.applied.JournalNext)}
+		if r.First < r.Next && p.created < begin {
+			needed[s] = r
+		}
+	}
 	for _, shard := range e.shards {
 		for _, live := range shard.LiveSnapshots() {
 			below := min(first(live.stream), live.next)

@@ -92,9 +92,9 @@ func (p *Partition) countProducers(more int) {
 // SchemaBytes is for the registered schemas, without their compiled forms.
 func (e *Engine) SchemaBytes() int64 { return e.schemas.memory.Load() }
 
-// PipelineStateBytes is for the definitions of pipelines and their logged windows.
+// PipelineStateBytes is for the definitions of pipelines, their positions, and states from before journals.
 func (e *Engine) PipelineStateBytes() int64 {
-	return int64(e.pipelines.now().bytes) + e.pipelines.states.Load()
+	return int64(e.pipelines.now().bytes) + e.pipelines.states.Load() + e.pipelines.positionBytes.Load()
 }
 
 // topicTally adds up the bytes of one kind of state in partitions. It keeps them by topic, because the loop that

@@ -14,7 +14,7 @@ var pipelineKind = stateKind{
 	sections: []handler{
 		inCatalogue(record.SectionPipelineCreate, (*Engine).applyPipelineCreate, (*Salvager).preparePipeline),
 		inCatalogue(record.SectionPipelineDelete, (*Engine).applyPipelineDelete, needsNothing),
-		inCatalogue(record.SectionPipelineUpdate, (*Engine).applyPipelineUpdate, needsNothing),
+		inCatalogue(record.SectionPipelineUpdate, (*Engine).applyPipelineUpdate, (*Salvager).prepareUpdate),
 	},
 	rollback:    onlyOnCatalogueShard(func(e *Engine) { e.pipelines.pending = pendingPipelines{} }),
 	dropDeleted: nothingToDrop,
@@ -105,7 +105,9 @@ type Pipelines struct {
 	asOf    uint64 // index of the last frame that changed the list
 	skipTo  uint64 // asOf when it was restored: replay leaves frames up to here out
 
-	journals sync.Map // pipeline id to []PipelineRead, where not empty: written by its shard, for NeededFrom
+	positions     sync.Map     // pipeline id to *positionTable: written by its shard, for NeededFrom
+	positionBytes atomic.Int64 // the memory of these
+	journalsUsed  atomic.Bool  // see JournalsInUse
 }
 
 // Pipelines returns the list of pipelines, in order to change it. It must be called on the catalogue's shard.
@@ -143,7 +145,7 @@ func (e *Engine) PipelineByID(id uint32) *Pipeline { return e.pipelines.now().ge
 // Create creates a pipeline with a command in the batch that open returns.
 // spec is not kept. Change.Made means that it will exist once the batch is applied; an empty Change means that
 // it already exists. Errors: ErrPipelineName, ErrPipelineText, ErrPipelineInputs, ErrPipelineExists, ErrNoTopic,
-// ErrNoPartition, errNotSealed, ErrPipelineLimit, and those of open.
+// ErrNoPartition, errNotSealed, ErrPipelineLimit, a ConflictError for compacted dead letters, and those of open.
 func (ps *Pipelines) Create(open Opener, spec *PipelineSpec) (Change, error) {
 	if err := spec.validate(); err != nil {
 		return Change{}, err
@@ -186,7 +188,20 @@ func (e *Engine) checkPipelineTopics(spec *PipelineSpec) error {
 			return err
 		}
 	}
-	return nil
+	return e.checkDeadLetters(spec.DeadLetters)
+}
+
+// checkDeadLetters reports whether a pipeline can write its dead letters to s, which may be zero.
+func (e *Engine) checkDeadLetters(s record.Stream) error {
+	if s == (record.Stream{}) {
+		return nil
+	}
+	if err := e.checkPipelineStream(s); err != nil {
+		return err
+	}
+	e.conflicts.mu.Lock()
+	defer e.conflicts.mu.Unlock()
+	return e.needsAll(e.TopicByID(s.Topic).Name(), "take dead letters")
 }
 
 func (e *Engine) checkPipelineStream(s record.Stream) error {
@@ -270,6 +285,7 @@ func (ps *Pipelines) add(p *Pipeline) error {
 		return fmt.Errorf("pipeline %d %q after %d: %w", p.id, p.spec.Name, list.last, ErrPipelineExists)
 	}
 	ps.list.Store(list.with(p))
+	ps.noteJournalsInUse(p.spec.IsExtended())
 	return nil
 }
 

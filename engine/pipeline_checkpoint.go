@@ -72,6 +72,7 @@ func restorePipelines(e *Engine, d *codec.Reader) error {
 		list = list.with(p)
 	}
 	list.last = last
+	ps.noteJournalsInUse(slices.ContainsFunc(list.all, func(p *Pipeline) bool { return p.spec.IsExtended() }))
 	ps.list.Store(list)
 	ps.asOf, ps.skipTo = asOf, asOf
 	return nil
@@ -82,20 +83,33 @@ type capturedProgress struct {
 	id   uint32
 	into record.Stream
 	PipelineProgress
+	positions *positionTable // stands for Positions, until it is encoded
+	gaps      []Gap          // of its journal
 }
 
-// captureProgress captures the progress of the shard's pipelines.
+// captureProgress captures the progress of the shard's pipelines that have no journal.
 //
 //	extension 6  pipelines u32 | × progress, by rising ids
 //	progress     id u32 | topic u32 | partition u32: where it writes | steps u64 | rows u64 | lost u64
 //	             positions u32 | journal u32 | state_size u32 | positions | journal | state
 //	position     source u8 | partition u32 | offset u64; by source and partition
 //	journal      schemas u32 | pages u32 | pages × page, as in the command
-func captureProgress(c *Capture) encoder {
+func captureProgress(c *Capture) encoder { return c.progress(false, (*capturedProgress).appendTo) }
+
+// progress captures the pipelines with or without a journal. Some may be deleted and not dropped yet.
+func (c *Capture) progress(journaled bool, appendOne func(*capturedProgress, []byte) []byte) encoder {
 	var all []capturedProgress
+	list := c.engine.pipelines.now()
 	for _, s := range c.engine.shards {
-		if c.includes(s) {
-			all = s.steps.appendProgress(all)
+		if !c.includes(s) {
+			continue
+		}
+		for id, st := range s.steps.pipelines {
+			g, into := &st.applied, st.partition.stream
+			if g.Steps > 0 && g.Journaled == journaled && !st.dead(list, id) {
+				gaps := c.engine.Gaps(journalOf(id, into), g.JournalFirst)
+				all = append(all, capturedProgress{id, into, *g, st.positions.snapshot(), gaps})
+			}
 		}
 	}
 	if all == nil {
@@ -104,22 +118,12 @@ func captureProgress(c *Capture) encoder {
 	slices.SortFunc(all, func(a, b capturedProgress) int { return cmp.Compare(a.id, b.id) })
 	return func(dst []byte) []byte {
 		dst = binary.LittleEndian.AppendUint32(dst, uint32(len(all)))
-		for i := range all {
-			dst = all[i].appendTo(dst)
+		for _, one := range all {
+			one.Positions = one.positions.list(c.topics, journaled)
+			dst = c.encoding.appended(appendOne(&one, dst))
 		}
 		return dst
 	}
-}
-
-// appendProgress adds the shard's own. Some of it may be deleted and not dropped yet.
-func (ss *Steps) appendProgress(all []capturedProgress) []capturedProgress {
-	list := ss.shard.engine.pipelines.now()
-	for id, st := range ss.pipelines {
-		if st.applied.Steps > 0 && !st.dead(list, id) {
-			all = append(all, capturedProgress{id, st.partition.stream, st.applied.capture()})
-		}
-	}
-	return all
 }
 
 func (c *capturedProgress) appendTo(dst []byte) []byte {
@@ -137,6 +141,12 @@ func (c *capturedProgress) appendTo(dst []byte) []byte {
 		dst = le.AppendUint32(append(dst, at.Source), at.Partition)
 		dst = le.AppendUint64(dst, at.Offset)
 	}
+	return c.appendState(dst)
+}
+
+// appendState encodes Journal and State, without their sizes.
+func (c *capturedProgress) appendState(dst []byte) []byte {
+	le := binary.LittleEndian
 	for i := range c.Journal {
 		dst = le.AppendUint32(dst, c.Journal[i].Schemas)
 		dst = le.AppendUint32(dst, uint32(len(c.Journal[i].Pages)))
@@ -145,12 +155,16 @@ func (c *capturedProgress) appendTo(dst []byte) []byte {
 	return append(dst, c.State...)
 }
 
-// restoreProgress decodes the output of captureProgress.
+func restoreProgress(e *Engine, d *codec.Reader) error {
+	return e.restoreEachProgress(d, (*capturedProgress).restore)
+}
+
+// restoreEachProgress decodes the output of Capture.progress.
 //
 // The list of pipelines (from the catalogue's shard) and their progress (from the shard of each output) may have been
 // captured at different moments. Progress of a pipeline that is not known yet waits for replay to create it; that of a
 // deleted one is dropped.
-func restoreProgress(e *Engine, d *codec.Reader) error {
+func (e *Engine) restoreEachProgress(d *codec.Reader, read func(*capturedProgress, *codec.Reader) error) error {
 	last := uint32(0)
 	for range d.Uint32() {
 		c := capturedProgress{id: d.Uint32()}
@@ -158,15 +172,19 @@ func restoreProgress(e *Engine, d *codec.Reader) error {
 			return fmt.Errorf("progress of pipeline %d after %d", c.id, last)
 		}
 		last = c.id
-		if err := c.restore(d); err != nil {
+		if err := read(&c, d); err != nil {
 			return fmt.Errorf("pipeline %d: %w", c.id, err)
 		}
 		p := e.partitionToRestore(c.into)
 		if p == nil || p.rocket != nil || e.progressOf(c.id) {
 			return fmt.Errorf("pipeline %d into %v: no such partition, or duplicate", c.id, c.into)
 		}
-		p.owner.steps.pipelines[c.id] = &pipelineState{partition: p, applied: c.PipelineProgress}
-		p.owner.engine.pipelines.noteJournal(c.id, c.Journal)
+		st := &pipelineState{partition: p, applied: c.PipelineProgress}
+		st.positions, st.applied.Positions = positionsOf(&c.PipelineProgress, e.catalogue.topics()), nil
+		p.owner.steps.publish(c.id, st)
+		for _, g := range c.gaps {
+			e.addGap(journalOf(c.id, c.into), g)
+		}
 		p.owner.needsCleanup = true // it may be deleted
 		e.pipelines.states.Add(int64(len(c.State)))
 	}
@@ -191,12 +209,29 @@ func (c *capturedProgress) restore(d *codec.Reader) error {
 	}
 	for range positions {
 		at := PipelinePosition{Source: d.Uint8(), Partition: d.Uint32(), Offset: d.Uint64()}
-		i, ok := findPosition(c.Positions, at.Source, at.Partition)
-		if ok || i != len(c.Positions) || int(at.Source) >= PipelineInputsMax {
-			return fmt.Errorf("position %+v is out of place", at)
+		if err := c.addPosition(at); err != nil {
+			return err
 		}
-		c.Positions = append(c.Positions, at)
 	}
+	if positions == 0 {
+		return fmt.Errorf("no positions after %d steps", c.Steps)
+	}
+	return c.restoreState(d, journal, state)
+}
+
+// addPosition takes the next position.
+func (c *capturedProgress) addPosition(at PipelinePosition) error {
+	n := len(c.Positions)
+	if int(at.Source) >= PipelineInputsMax || at.Saved > at.Offset ||
+		(n > 0 && comparePositions(c.Positions[n-1], at) >= 0) {
+		return fmt.Errorf("position %+v is out of place", at)
+	}
+	c.Positions = append(c.Positions, at)
+	return nil
+}
+
+// restoreState takes what appendState encoded.
+func (c *capturedProgress) restoreState(d *codec.Reader, journal, state uint32) error {
 	for range journal {
 		if err := c.restoreRead(d); err != nil {
 			return err
@@ -206,8 +241,8 @@ func (c *capturedProgress) restore(d *codec.Reader) error {
 	if d.Failed() {
 		return errShort
 	}
-	if positions == 0 || uint64(journal) > c.Steps || c.Steps == 0 {
-		return fmt.Errorf("%d positions and %d pages of %d steps", positions, journal, c.Steps)
+	if uint64(journal) > c.Steps || c.Steps == 0 {
+		return fmt.Errorf("%d pages of %d steps", journal, c.Steps)
 	}
 	return nil
 }
@@ -221,7 +256,7 @@ func (c *capturedProgress) restoreRead(d *codec.Reader) error {
 	}
 	pages, ok := readPages(d, int(count))
 	for i := range pages {
-		_, known := findPosition(c.Positions, pages[i].Source, pages[i].Partition)
+		_, known := slices.BinarySearchFunc(c.Positions, pages[i].end(), comparePositions)
 		ok = ok && known
 	}
 	if !ok || count == 0 {

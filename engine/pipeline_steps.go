@@ -85,14 +85,14 @@ type PipelineSummary struct {
 // PipelineProgress is a pipeline's applied progress. Its slices must not be modified.
 //
 // The query's state (open windows, unmatched rows) is opaque to the engine. It is too large to log with every step, and
-// need not be, since the same messages in the same order reproduce it. So only some steps include it, and the engine
-// keeps a journal of the pages read since then. To resume after a restart or on another node, the runner loads the
-// state and replays the journal's pages without writing anything:
+// need not be, since the same messages in the same order reproduce it. So it is saved only now and then. To resume
+// after a restart or on another node, the runner loads the state and replays the later steps without writing anything:
 //
-//	state ── step ── step ── step ──> now            journal: the steps in between
+//	state ── step ── step ── step ──> now
 //
-// The state is kept in memory and in checkpoints, so a step may be dropped from the log once two checkpoints cover it,
-// like any command.
+// A journaled pipeline has both in the records of its journal, of which the engine knows only the range. Any other has
+// them in State and Journal, in memory and in checkpoints. Either way a step's command may be dropped from the log once
+// two checkpoints cover it.
 type PipelineProgress struct {
 	Steps     uint64
 	Rows      uint64 // written
@@ -130,39 +130,50 @@ func comparePositions(a, b PipelinePosition) int {
 func (p *PipelineSpec) reads(pages []PipelinePage) bool {
 	for i := range pages {
 		a := &pages[i]
-		if int(a.Source) >= len(p.Inputs) || !p.Inputs[a.Source].reads(a.Partition) || a.From >= a.To ||
+		if int(a.Source) >= len(p.Inputs) || !p.Inputs[a.Source].has(a) || a.From >= a.To ||
 			(i > 0 && pages[i-1].compare(a) >= 0) {
 			return false
 		}
 	}
-	return len(pages) > 0
+	return true
 }
 
-// allows reports whether a step reads the pipeline's inputs. One that reads nothing needs a state.
+// has reports whether a page may be of the input. What a pattern matches is not checked, because that changes with the
+// catalogue, which shards see at different moments.
+func (in *PipelineInput) has(page *PipelinePage) bool {
+	if in.Pattern != nil {
+		return possibleStream(page.Topic, page.Partition)
+	}
+	return page.Topic == 0 && in.reads(page.Partition)
+}
+
+// allows reports whether a step reads the pipeline's inputs, and is of one kind. Without a journal, one that reads
+// nothing needs a state, and there is no place for the topics of a pattern.
 func (p *PipelineSpec) allows(step *PipelineStep) bool {
-	return p.reads(step.Pages) || (len(step.Pages) == 0 && step.HasState)
+	if step.Journaled {
+		return p.reads(step.Pages) && !step.HasState
+	}
+	return p.reads(step.Pages) && (len(step.Pages) > 0 || step.HasState) && !p.hasPattern() &&
+		len(step.Records) == 0 && !step.Saved
+}
+
+// end is the position after the page.
+func (a *PipelinePage) end() PipelinePosition {
+	return PipelinePosition{Source: a.Source, Topic: a.Topic, Partition: a.Partition, Offset: a.To}
 }
 
 // compare orders pages by what they are of.
-func (a *PipelinePage) compare(b *PipelinePage) int {
-	return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.Partition, b.Partition))
-}
+func (a *PipelinePage) compare(b *PipelinePage) int { return comparePositions(a.end(), b.end()) }
 
-// of returns the page of an input partition.
-func (r *PipelineRead) of(source uint8, partition uint32) (*PipelinePage, bool) {
-	i, ok := slices.BinarySearchFunc(r.Pages, PipelinePage{Source: source, Partition: partition},
-		func(a, b PipelinePage) int { return a.compare(&b) })
+// of returns the page of the same input partition as other.
+func (r *PipelineRead) of(other *PipelinePage) (*PipelinePage, bool) {
+	i, ok := slices.BinarySearchFunc(r.Pages, other.end(), func(a PipelinePage, b PipelinePosition) int {
+		return comparePositions(a.end(), b)
+	})
 	if !ok {
 		return nil, false
 	}
 	return &r.Pages[i], true
-}
-
-func findPosition(list []PipelinePosition, source uint8, partition uint32) (at int, ok bool) {
-	return slices.BinarySearchFunc(list, PipelinePosition{Source: source, Partition: partition},
-		func(a, b PipelinePosition) int {
-			return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.Partition, b.Partition))
-		})
 }
 
 // Steps is the progress of the pipelines that write into a shard's partitions.
@@ -177,8 +188,25 @@ func (s *Shard) Steps() *Steps { return &s.steps }
 // pipelineState is what a shard knows of a pipeline that writes into one of its partitions.
 type pipelineState struct {
 	partition *Partition
-	applied   PipelineProgress // without InFlight. State and the elements of Journal never change once they are there
-	pending   []PipelineStep   // without State
+	// applied is without Positions and InFlight. State and the elements of Journal never change once they are there.
+	applied   PipelineProgress
+	positions *positionTable
+	pending   []loggedStep // without State and Records
+}
+
+// loggedStep is a step as its command has it, which only counts the rows and the records.
+type loggedStep struct {
+	PipelineStep
+	rows    uint32
+	records Range // of a journaled step, their offsets
+}
+
+// stateOf returns the state of a pipeline that writes into p. A new one is not in the map yet.
+func (ss *Steps) stateOf(p *Partition, pipeline uint32) *pipelineState {
+	if st := ss.pipelines[pipeline]; st != nil {
+		return st
+	}
+	return &pipelineState{partition: p, positions: &positionTable{}}
 }
 
 // Count returns how many steps of a pipeline that writes into p were applied, and how many are in flight.
@@ -190,29 +218,32 @@ func (ss *Steps) Count(p *Partition, pipeline uint32) (applied uint64, inFlight 
 	return 0, 0
 }
 
-// Progress returns how far a pipeline that writes into p has come. The result stays as it is.
+// Progress returns how far a pipeline that writes into p has come. The result stays as it is. It copies all positions,
+// except those that a pattern had in deleted topics.
 func (ss *Steps) Progress(p *Partition, pipeline uint32) PipelineProgress {
+	g := ss.Totals(p, pipeline)
+	if st := ss.pipelines[pipeline]; st != nil {
+		g.Positions = st.positions.list(ss.shard.engine.catalogue.topics(), g.Journaled)
+	}
+	return g
+}
+
+// Totals is Progress without the positions, of which a pattern may have a hundred thousand.
+func (ss *Steps) Totals(p *Partition, pipeline uint32) PipelineProgress {
 	ss.shard.mustOwn(p)
 	st := ss.pipelines[pipeline]
 	if st == nil {
 		return PipelineProgress{}
 	}
-	g := st.applied.capture()
-	g.InFlight = len(st.pending)
+	g := st.applied
+	g.Journal, g.InFlight = slices.Clip(g.Journal), len(st.pending)
 	return g
 }
 
-// capture is a copy that stays as it is.
-func (g *PipelineProgress) capture() PipelineProgress {
-	c := *g
-	c.Positions = slices.Clone(g.Positions)
-	c.Journal = slices.Clip(g.Journal)
-	return c
-}
-
-// Add adds a step and its rows to b, which must have space for both. Rows' sizes must be within the limits of
-// package record. Nothing is kept of step and rows. Errors, with nothing added: ErrNoPipeline; errStale when the step
-// does not follow; ErrPipelineState when the query remembers too much, errPipelineJournal when this step must say what.
+// Add adds a step and its rows to b, which must have space for both: see BytesMax. Rows' sizes must be within the
+// limits of package record. Nothing is kept of step and rows. Errors, with nothing added: ErrNoPipeline; errStale when
+// the step does not follow; without a journal, ErrPipelineState when the query remembers too much, and
+// errPipelineJournal when this step must say what.
 func (ss *Steps) Add(b *record.Batch, p *Partition, step *PipelineStep, rows []record.Record) error {
 	ss.shard.mustOwnSealed(p)
 	pipe := ss.shard.engine.PipelineByID(step.Pipeline)
@@ -221,31 +252,33 @@ func (ss *Steps) Add(b *record.Batch, p *Partition, step *PipelineStep, rows []r
 		return ErrNoPipeline
 	case pipe.spec.Into != p.stream:
 		panic("bug: pipeline step writes to the wrong partition")
+	case !pipe.spec.allows(step) || len(step.Pages) > PipelinePagesMax:
+		panic("bug: pipeline step reads something other than its inputs")
 	}
-	st := ss.pipelines[step.Pipeline]
-	if st == nil {
-		st = &pipelineState{partition: p}
-	}
-	if err := st.admits(ss.shard.engine, pipe, step); err != nil {
+	st := ss.stateOf(p, step.Pipeline)
+	first := st.ahead(st.pending).JournalNext
+	logged := loggedStep{*step, uint32(len(rows)), Range{first, first + uint64(len(step.Records))}}
+	if err := st.admits(&pipe.spec, &logged); err != nil {
 		return err
 	}
 	for i := range rows {
 		b.AppendRecord(p.stream, p.assigned, &rows[i])
 		p.assigned++
 	}
-	b.AppendCommand(record.SectionPipelineStep, p.stream, step.Number, step.appendTo(nil, len(rows)))
-	f := *step
-	f.State, f.Pages = nil, slices.Clone(step.Pages)
-	st.pending = append(st.pending, f)
+	if step.Journaled {
+		logged.writeJournaled(b, pipe)
+	} else {
+		b.AppendCommand(record.SectionPipelineStep, p.stream, step.Number, step.appendTo(nil, len(rows)))
+	}
+	logged.State, logged.Records = nil, nil
+	logged.Pages = slices.Clone(step.Pages)
+	st.pending = append(st.pending, logged)
 	ss.pipelines[step.Pipeline] = st
 	return nil
 }
 
 // admits reports whether a step may be next.
-func (st *pipelineState) admits(e *Engine, pipe *Pipeline, step *PipelineStep) error {
-	if !pipe.spec.allows(step) || len(step.Pages) > PipelinePagesMax {
-		panic("bug: pipeline step reads something other than its inputs")
-	}
+func (st *pipelineState) admits(spec *PipelineSpec, step *loggedStep) error {
 	journal := len(st.applied.Journal)
 	for i := range st.pending {
 		journal++
@@ -253,29 +286,48 @@ func (st *pipelineState) admits(e *Engine, pipe *Pipeline, step *PipelineStep) e
 			journal = 0
 		}
 	}
+	states := st.partition.owner.engine.pipelines.states.Load()
 	switch {
-	case step.Number != st.applied.Steps+uint64(len(st.pending)), !st.follows(&pipe.spec, step.Pages):
+	case !st.follows(spec, st.pending, step):
 		return errStale
+	case step.Journaled:
 	case !step.HasState && journal >= PipelineJournalMax:
 		return errPipelineJournal
-	case len(step.State) > PipelineStateMax,
-		e.pipelines.states.Load()+int64(len(step.State)-len(st.applied.State)) > pipelineStatesMax:
+	case len(step.State) > PipelineStateMax, states+int64(len(step.State)-len(st.applied.State)) > pipelineStatesMax:
 		return ErrPipelineState
 	}
 	return nil
 }
 
-// follows reports whether pages begin where those before, in flight included, end.
-func (st *pipelineState) follows(spec *PipelineSpec, pages []PipelinePage) bool {
-	for i := range pages {
-		page := &pages[i]
-		at := spec.position(&st.applied, page.Source, page.Topic, page.Partition)
-		for j := range st.pending {
-			if f, ok := st.pending[j].of(page.Source, page.Partition); ok {
+// ahead returns the counts as they will be after some steps.
+func (st *pipelineState) ahead(steps []loggedStep) PipelineProgress {
+	g := st.applied
+	for i := range steps {
+		g.count(&steps[i])
+	}
+	return g
+}
+
+// follows reports whether a step begins where the applied ones and those in flight end.
+//
+// A pattern's positions in a deleted topic are gone, so its pages always follow. Whether a shard sees the deletion
+// before or after such a step, the resulting state holds nothing of the topic.
+func (st *pipelineState) follows(spec *PipelineSpec, inFlight []loggedStep, step *loggedStep) bool {
+	g := st.ahead(inFlight)
+	if step.Number != g.Steps || (g.Journaled && !step.Journaled) || step.records.First != g.JournalNext ||
+		(step.Saved && (step.SavedFrom < g.JournalFirst || step.SavedFrom > step.records.Next)) {
+		return false
+	}
+	topics := st.partition.owner.engine.catalogue.topics()
+	for i := range step.Pages {
+		page := &step.Pages[i]
+		at := st.positions.offset(spec, page)
+		for j := range inFlight {
+			if f, ok := inFlight[j].of(page); ok {
 				at = f.To
 			}
 		}
-		if page.From != at {
+		if page.From != at && !topics.deleted(page.Topic) {
 			return false
 		}
 	}
@@ -285,7 +337,7 @@ func (st *pipelineState) follows(spec *PipelineSpec, pages []PipelinePage) bool 
 // applyStep moves a pipeline on. What was in flight when it was deleted has no effect.
 func (p *Partition) applyStep(sec section) error {
 	e, ss := p.owner.engine, &p.owner.steps
-	step, rows, err := readStep(&sec.Section)
+	step, err := readLoggedStep(&sec.Section)
 	if err != nil {
 		return err
 	}
@@ -297,75 +349,55 @@ func (p *Partition) applyStep(sec section) error {
 		}
 		return fmt.Errorf("step of pipeline %d, which never existed: %w", step.Pipeline, ErrDiverged)
 	}
-	st := ss.pipelines[step.Pipeline]
-	if st == nil {
-		st = &pipelineState{partition: p}
-	}
+	st := ss.stateOf(p, step.Pipeline)
 	g := &st.applied
-	if pipe.spec.Into != p.stream || p.rocket != nil || step.Number != g.Steps || !pipe.spec.allows(&step) ||
-		!(&pipelineState{applied: *g}).follows(&pipe.spec, step.Pages) {
+	if pipe.spec.Into != p.stream || p.rocket != nil || !pipe.spec.allows(&step.PipelineStep) ||
+		!st.follows(&pipe.spec, nil, &step) {
 		return fmt.Errorf("step %d of pipeline %d, expected step %d, reads something else: %w",
 			step.Number, step.Pipeline, g.Steps, ErrDiverged)
 	}
-	ss.pipelines[step.Pipeline] = st
 	if len(st.pending) > 0 && st.pending[0].Number == step.Number {
 		st.pending = slices.Delete(st.pending, 0, 1)
 	}
-	g.apply(&step, rows)
-	if step.HasState {
+	g.count(&step)
+	saved := step.HasState || step.Saved
+	if saved {
 		e.pipelines.states.Add(int64(len(step.State)) - int64(len(g.State)))
 		g.State, g.Journal = bytes.Clone(step.State), nil
+	} else if !step.Journaled {
+		g.Journal = append(g.Journal, step.PipelineRead)
 	}
-	e.pipelines.noteJournal(step.Pipeline, g.Journal)
+	st.positions.advance(step.Pages, saved, e.catalogue.topics())
+	ss.publish(step.Pipeline, st)
 	return nil
 }
 
-func (ps *Pipelines) noteJournal(id uint32, journal []PipelineRead) {
-	if len(journal) == 0 {
-		ps.journals.Delete(id)
-	} else {
-		ps.journals.Store(id, journal)
-	}
-}
-
-// neededByJournals returns the first offset of a stream that a journal needs, or floor if that is lower. A pipeline
-// that the floor has overtaken loses messages anyway and keeps nothing, so one that has failed cannot fill the disk.
-func (e *Engine) neededByJournals(s record.Stream, floor uint64) uint64 {
-	ps, first := &e.pipelines, floor
-	for id, journal := range ps.journals.Range {
-		p := ps.now().get(id.(uint32))
-		for source := 0; p != nil && source < len(p.spec.Inputs); source++ {
-			if p.spec.Inputs[source].Topic != s.Topic {
-				continue
-			}
-			from, to := floor, uint64(0)
-			for _, read := range journal.([]PipelineRead) {
-				if page, ok := read.of(uint8(source), s.Partition); ok {
-					from, to = min(from, page.From), page.To
-				}
-			}
-			if floor <= to {
-				first = min(first, from)
-			}
-		}
-	}
-	return first
-}
-
-// apply notes a step; of its state nothing.
-func (g *PipelineProgress) apply(step *PipelineStep, rows uint32) {
+// count notes a step, apart from its pages and its state.
+func (g *PipelineProgress) count(step *loggedStep) {
 	g.Steps++
-	g.Rows += uint64(rows)
+	g.Rows += uint64(step.rows)
 	g.Lost += step.Lost
-	g.Journal = append(g.Journal, step.PipelineRead)
-	for _, page := range step.Pages {
-		at := PipelinePosition{Source: page.Source, Partition: page.Partition, Offset: page.To}
-		n, ok := findPosition(g.Positions, at.Source, at.Partition)
-		if !ok {
-			g.Positions = slices.Insert(g.Positions, n, at)
-		}
-		g.Positions[n] = at
+	if step.Journaled {
+		g.Journaled = true
+		g.JournalNext, g.Summary = step.records.Next, step.Summary
 	}
+	if step.Saved {
+		g.HasSave, g.JournalFirst = true, step.SavedFrom
+	}
+}
+
+// publish must follow each change of a pipeline's applied state. It tells other goroutines what the log must keep.
+func (ss *Steps) publish(id uint32, st *pipelineState) {
+	ps := &ss.shard.engine.pipelines
+	g, t := &st.applied, st.positions
+	ss.pipelines[id] = st
+	t.journalFirst.Store(g.JournalFirst)
+	t.holdsState.Store(len(g.State) > 0 || g.JournalFirst < g.JournalNext)
+	if _, known := ps.positions.Load(id); !known {
+		ps.positions.Store(id, t)
+	}
+	ps.positionBytes.Add(t.growth())
+	ps.noteJournalsInUse(g.Journaled)
 }
 
 // rollback takes the steps in flight back.
@@ -378,13 +410,19 @@ func (ss *Steps) rollback() {
 	}
 }
 
-// dropDeleted gives up what the shard keeps of pipelines that were deleted, or whose output was.
+// dropDeleted gives up what the shard keeps of pipelines that were deleted, or whose output was, and of the deleted
+// topics of patterns.
 func (ss *Steps) dropDeleted() {
+	e := ss.shard.engine
+	ps := &e.pipelines
 	for id, st := range ss.pipelines {
-		if st.dead(ss.shard.engine.pipelines.now(), id) {
-			ss.shard.engine.pipelines.states.Add(-int64(len(st.applied.State)))
-			ss.shard.engine.pipelines.noteJournal(id, nil)
+		if st.dead(ps.now(), id) {
+			ps.states.Add(-int64(len(st.applied.State)))
+			ps.positionBytes.Add(-st.positions.counted)
+			ps.positions.Delete(id)
 			delete(ss.pipelines, id)
+		} else if st.positions.sweep(&e.catalogue) {
+			ss.publish(id, st)
 		}
 	}
 }
@@ -445,6 +483,15 @@ func readPages(d *codec.Reader, count int) (pages []PipelinePage, ok bool) {
 		pages = append(pages, page)
 	}
 	return pages, true
+}
+
+// readLoggedStep decodes a step of either kind.
+func readLoggedStep(sec *record.Section) (t loggedStep, err error) {
+	if sec.Type == record.SectionJournaledStep {
+		return readJournaledStep(sec)
+	}
+	t.PipelineStep, t.rows, err = readStep(sec)
+	return t, err
 }
 
 // readStep decodes a step; its state aliases the section.

@@ -726,7 +726,7 @@ func TestImpossiblePipelinesInACheckpoint(t *testing.T) {
 		if err := e.addTopic(1, TopicSpec{Name: "t", Partitions: 1}, 1, 0); err != nil {
 			t.Fatal(err)
 		}
-		c := capturedProgress{3, record.Stream{Topic: 1}, PipelineProgress{
+		c := capturedProgress{id: 3, into: record.Stream{Topic: 1}, PipelineProgress: PipelineProgress{
 			Steps: 2, Positions: []PipelinePosition{{Offset: 4}, {Partition: 1, Offset: 2}},
 			Journal: []PipelineRead{page(1, 0, 2), page(0, 0, 4)}, State: []byte("s"),
 		}}
@@ -764,22 +764,20 @@ func TestPipelinesAreCapturedAsTheyWere(t *testing.T) {
 
 // A journal keeps its messages until the floor overtakes the pipeline, or a state takes its place.
 func TestJournalKeepsItsMessages(t *testing.T) {
-	e := New(Config{})
-	ps := &e.pipelines
-	ps.list.Store(noPipelines.with(&Pipeline{
+	e, table := New(Config{}), &positionTable{}
+	e.pipelines.list.Store(noPipelines.with(&Pipeline{
 		id: 1, spec: PipelineSpec{Inputs: []PipelineInput{{Topic: 1, All: true}}},
 	}))
-	ps.noteJournal(1, []PipelineRead{
-		{Pages: []PipelinePage{{From: 10, To: 20}}},
-		{Pages: []PipelinePage{{From: 20, To: 30}}},
-	})
+	e.pipelines.positions.Store(uint32(1), table)
+	table.advance([]PipelinePage{{From: 10, To: 20}}, false, e.catalogue.topics())
+	table.advance([]PipelinePage{{From: 20, To: 30}}, false, e.catalogue.topics())
 	read, other := record.Stream{Topic: 1}, record.Stream{Topic: 1, Partition: 1}
 	for floor, want := range map[uint64]uint64{5: 5, 15: 10, 30: 10, 31: 31} {
 		if got := e.neededByJournals(read, floor); got != want || e.neededByJournals(other, floor) != floor {
 			t.Errorf("floor %d: kept from %d, want %d", floor, got, want)
 		}
 	}
-	ps.noteJournal(1, nil)
+	table.advance(nil, true, e.catalogue.topics())
 	if e.neededByJournals(read, 30) != 30 {
 		t.Error("messages are kept without a journal")
 	}

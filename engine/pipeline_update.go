@@ -41,8 +41,8 @@ func (ps *Pipelines) Update(open Opener, name []byte, u PipelineUpdate) (Change,
 	if err := spec.validate(); err != nil {
 		return Change{}, err
 	}
-	if spec.DeadLetters != old.DeadLetters && spec.DeadLetters.Topic != 0 {
-		if err := ps.engine.checkPipelineStream(spec.DeadLetters); err != nil {
+	if spec.DeadLetters != old.DeadLetters {
+		if err := ps.engine.checkDeadLetters(spec.DeadLetters); err != nil {
 			return Change{}, err
 		}
 	}
@@ -54,7 +54,7 @@ func (ps *Pipelines) Update(open Opener, name []byte, u PipelineUpdate) (Change,
 	if growth > 0 && list.bytes+f.bytes+growth > pipelineTextsMax {
 		return Change{}, ErrPipelineLimit
 	}
-	body := u.appendTo(nil)
+	body := u.appendTo(nil, old.Revision)
 	b, err := open(len(body))
 	if err != nil {
 		return Change{}, err
@@ -95,8 +95,8 @@ func (e *Engine) applyPipelineUpdate(sec section) error {
 	}
 	list := ps.now()
 	old := list.get(uint32(min(sec.Base, pipelineIDMax+1)))
-	u, ok := readUpdate(sec.Body)
-	if old == nil || !ok || sec.Stream != (record.Stream{}) {
+	u, revision, ok := readUpdate(sec.Body)
+	if old == nil || !ok || (u.Text != nil && revision != old.spec.Revision) || sec.Stream != (record.Stream{}) {
 		return fmt.Errorf("update pipeline %d in stream %v with a body of %d bytes: %w",
 			sec.Base, sec.Stream, len(sec.Body), ErrDiverged)
 	}
@@ -105,32 +105,34 @@ func (e *Engine) applyPipelineUpdate(sec section) error {
 		return fmt.Errorf("update pipeline %d: %w: %w", p.id, err, ErrDiverged)
 	}
 	ps.list.Store(list.replacing(old, p))
+	ps.noteJournalsInUse(true)
 	ps.asOf = sec.index
 	ps.pending.bytes -= ps.pending.updating[p.spec.Name].bytes
 	delete(ps.pending.updating, p.spec.Name)
 	return nil
 }
 
-// appendTo encodes an update as docs/FORMAT.md specifies.
-func (u *PipelineUpdate) appendTo(dst []byte) []byte {
+// appendTo encodes the update of a revision as docs/FORMAT.md specifies.
+func (u *PipelineUpdate) appendTo(dst []byte, revision uint32) []byte {
 	dst = append(dst, flagIf(u.Paused, 1))
 	if u.Text == nil {
 		return dst
 	}
 	dst = append(dst, flagIf(u.Discard, 1))
-	dst = appendUvarints(dst, uint64(u.DeadLetters.Topic), uint64(u.DeadLetters.Partition))
+	dst = appendUvarints(dst, uint64(revision), uint64(u.DeadLetters.Topic), uint64(u.DeadLetters.Partition))
 	return appendPrefixed(appendPrefixed(dst, u.Creator.Token, u.Creator.Tenant), u.Text)
 }
 
 // readUpdate decodes all of b, copied.
-func readUpdate(b []byte) (u PipelineUpdate, ok bool) {
+func readUpdate(b []byte) (u PipelineUpdate, revision uint32, ok bool) {
 	d := codec.NewReader(b)
 	u.Paused = d.Bool()
 	if d.Len() > 0 {
 		u.Discard = d.Bool()
+		revision = readUint32(&d)
 		u.DeadLetters = record.Stream{Topic: readUint32(&d), Partition: readUint32(&d)}
 		u.Creator = PipelineCreator{string(d.Prefixed()), string(d.Prefixed())}
 		u.Text = append([]byte{}, d.Prefixed()...)
 	}
-	return u, d.Done()
+	return u, revision, d.Done()
 }

@@ -28,6 +28,10 @@ func (v *Salvager) prepareOffset(p *Partition, sec *section) error {
 
 // reserve makes sure that no offset of a topic's stream below next is assigned again.
 func (v *Salvager) reserve(s record.Stream, next uint64) error {
+	if IsJournal(s) { // no client sees its offsets, and after its last steps were lost a pipeline can take them again
+		v.reservePipelineID(s.Topic - journalTopics)
+		return nil
+	}
 	p, err := v.partition(s, Sealed)
 	if p != nil {
 		v.skip(p, next)
@@ -110,15 +114,20 @@ func SealedPartitions(topics iter.Seq[*Topic]) iter.Seq[*Partition] {
 }
 
 // Except lists the offsets of the partition's messages that are not in the given ranges. Gaps have no messages.
-func (p *Partition) Except(ranges []Range) (rest []Range) {
-	at := p.Floor()
-	ranges = append(slices.Clone(ranges), Range{p.Next(), p.Next()})
-	for _, g := range p.owner.engine.Gaps(p.stream, at) {
+func (p *Partition) Except(ranges []Range) []Range {
+	return p.owner.engine.except(p.stream, Range{p.Floor(), p.Next()}, ranges)
+}
+
+// except lists the offsets of a stream, within all, that are neither in the given ranges nor in gaps.
+func (e *Engine) except(s record.Stream, all Range, ranges []Range) (rest []Range) {
+	at := all.First
+	ranges = append(slices.Clone(ranges), Range{all.Next, all.Next})
+	for _, g := range e.Gaps(s, at) {
 		ranges = append(ranges, Range(g))
 	}
 	slices.SortFunc(ranges, func(a, b Range) int { return cmp.Compare(a.First, b.First) })
 	for _, r := range ranges {
-		if at < r.First && at < p.Next() {
+		if at < r.First && at < all.Next {
 			rest = append(rest, Range{at, r.First})
 		}
 		at = max(at, r.Next)

@@ -30,6 +30,7 @@ type Salvager struct {
 	blank        []uint64            // ids of missing schemas
 	skipped      map[*Partition]bool // their byte counts lack the missing messages
 	streamLosses map[string]*streamLoss
+	lostSteps    map[uint32]bool // by pipeline: some of its journaled steps are missing
 }
 
 // Range is the offsets from First up to but not including Next.
@@ -62,7 +63,7 @@ type Hole struct {
 func NewSalvager(e *Engine) *Salvager {
 	return &Salvager{
 		Engine: e, held: map[record.Stream]heldRecords{}, skipped: map[*Partition]bool{},
-		streamLosses: map[string]*streamLoss{},
+		streamLosses: map[string]*streamLoss{}, lostSteps: map[uint32]bool{},
 	}
 }
 

@@ -155,6 +155,7 @@ type Catalogue struct {
 	pending    pendingTopics // the writer's own
 	partitions int           // of all topics; the writer's own
 	memory     atomic.Int64  // see Engine.TopicBytes
+	removed    atomic.Uint64 // partitions of the topics that were deleted since the start; read by all shards
 	retaining  atomic.Int64  // topics that have a policy of their own; read by all shards
 }
 
@@ -254,10 +255,9 @@ func (c *Catalogue) topics() *topicList {
 func (c *Catalogue) get(id uint32) *Topic { return c.topics().get(id) }
 
 // deleted reports whether there once was a topic with that id.
-func (c *Catalogue) deleted(id uint32) bool {
-	l := c.topics()
-	return id != 0 && id <= l.last && l.get(id) == nil
-}
+func (c *Catalogue) deleted(id uint32) bool { return c.topics().deleted(id) }
+
+func (l *topicList) deleted(id uint32) bool { return id != 0 && id <= l.last && l.get(id) == nil }
 
 // partition returns the partition a stream names, nil if there is none.
 func (c *Catalogue) partition(s record.Stream) *Partition {
@@ -301,6 +301,7 @@ func (c *Catalogue) remove(t *Topic) {
 	c.list.Store(c.topics().with(t.id, nil))
 	c.changes.Add(1)
 	c.partitions -= len(t.partitions)
+	c.removed.Add(uint64(len(t.partitions)))
 	c.retaining.Add(-t.retaining())
 	c.memory.Add(-t.memoryBytes())
 }

@@ -28,6 +28,7 @@ const (
 	SectionPipelineDelete SectionType = 17 // a pipeline ceases to be
 	SectionPipelineStep   SectionType = 18 // a pipeline has read some messages
 	SectionPipelineUpdate SectionType = 44 // a pipeline is paused or resumed, or gets another definition
+	SectionJournaledStep  SectionType = 45 // a step of a pipeline that keeps its state in a journal
 
 	SectionDefinition SectionType = 40 // the definition of a runner is stored or deleted
 
