@@ -101,6 +101,7 @@ func (a Appender) Append(p *engine.Partition, m *record.Record, o engine.Produce
 		got, err = a.loop.shard.Rockets().Produce(p, m, o, a.loop.broker.clock.tick())
 	} else {
 		got, err = a.loop.shard.Produce(a.pending.batch, p, m, o)
+		a.noteStamp(p, m.TimeMs)
 	}
 	return got, a.appended(p, &got, err)
 }
@@ -120,16 +121,29 @@ func (a Appender) AppendAll(
 	case err != nil || got.Duplicate:
 	case c != nil:
 		all.AddCompressed(*c)
+		a.noteStamp(p, c.BaseMs)
+		a.noteStamp(p, c.NewestMs)
 		got = all.End()
 		a.loop.counters.CompressedBytes.Add(uint64(c.Size()))
 		a.loop.counters.CompressedPlainBytes.Add(uint64(c.RecordBytes))
 	default:
 		for i := range count {
-			all.Add(message(i))
+			m := message(i)
+			all.Add(m)
+			a.noteStamp(p, m.TimeMs)
 		}
 		got = all.End()
 	}
 	return got, a.appended(p, &got, err)
+}
+
+// noteStamp tells pipelines whether the server's clock says anything about the timestamps in p.
+func (a Appender) noteStamp(p *engine.Partition, ms uint64) {
+	if a.pending != nil && ms == a.pending.wallMs {
+		p.NoteStamps(engine.ServerStamps)
+	} else {
+		p.NoteStamps(engine.OwnStamps)
+	}
 }
 
 func (a Appender) appended(p *engine.Partition, got *engine.Append, err error) error {

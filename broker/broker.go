@@ -99,7 +99,8 @@ func New(o Options) *Broker {
 	b.env = eval.Env{
 		Engine: o.Engine, Logger: o.Logger, StepBytesMax: o.FrameBytesMax - 2*batchOverheadMax,
 		Now: b.clock.now, Stamp: b.clock.stamp, VisibleBeforeMs: b.visibleBeforeMs, Produced: b.producedMessages,
-		Memory: o.Memory, StateMemory: eval.NewStateMemory(o.PipelineBytes),
+		Journals: func() bool { return b.options.allSupport(raftlog.FeatureJournals) },
+		Memory:   o.Memory, StateMemory: eval.NewStateMemory(o.PipelineBytes),
 	}
 	b.rocketBytesMax = o.Engine.Config().RocketBytesMax + int64(o.Memory.Share(rocketOverdraftBytes))
 	n := cmp.Or(o.QueryWorkers, QueryWorkersFor(runtime.GOMAXPROCS(0)))

@@ -35,6 +35,7 @@ type pipelines struct {
 	due          bool // a pipeline is to be started, and nothing will notify it
 	listed       []*engine.Pipeline
 	topicChanges uint64
+	journals     bool // every node knew them
 }
 
 // The states of a pipeline.
@@ -48,17 +49,21 @@ const (
 // pipeline is one that runs here.
 type pipeline struct {
 	*engine.Pipeline
+	pipelineInputs
 	loop     *Loop
 	executor *eval.Executor // nil: to be made
+	restart  eval.Restart   // for the next one
 	busy     bool           // a worker has the executor
+	resting  bool           // its executor wants no work before the timer
 	notified bool           // there may be work that no worker has seen
 	step     *eval.Step
-	state    string
-	reason   string
-	counts   eval.Counts
-	inputs   map[record.Stream]*Subscription
-	followed [engine.PipelineInputsMax]uint32 // partitions of each input's topic, when it last subscribed
-	timer    Timer                            // for eval.Result.RetryAt
+	letters  *pipelineLetters
+	timer    Timer // for eval.Result.RetryAt
+
+	state, reason string
+	failedBy      *eval.MessageID
+	startAfter    int64 // while it waits for memory
+	pipelineReport
 }
 
 func (r *pipelines) reconcileIn(d time.Duration) {
@@ -79,6 +84,10 @@ func (r *pipelines) reconcile() {
 		}
 		return
 	}
+	if journals := l.broker.env.Journals(); journals != r.journals {
+		r.journals = journals
+		r.retryOldFailures()
+	}
 	if changes := l.engine.TopicChanges(); r.due || changes != r.topicChanges || !slices.Equal(all, r.listed) {
 		r.listed, r.topicChanges = all, changes
 		r.due = false
@@ -90,6 +99,15 @@ func (r *pipelines) reconcile() {
 	}
 	if len(r.running) > 0 {
 		r.reconcileIn(reconcileEvery)
+	}
+}
+
+// retryOldFailures starts the pipelines again that may have failed only by the limits of the old steps.
+func (r *pipelines) retryOldFailures() {
+	for _, p := range r.running {
+		if r.journals && p.state == stateFailed && !p.report.Journaled {
+			r.stop(p)
+		}
 	}
 }
 
@@ -110,19 +128,33 @@ func (r *pipelines) startSome() (done bool) {
 		if steps >= walkSteps {
 			return false
 		}
-		p := r.running[of.ID()]
-		if p == nil {
-			p = &pipeline{Pipeline: of, loop: l, state: stateWaiting, inputs: map[record.Stream]*Subscription{}}
-			r.running[of.ID()] = p
-		}
+		p := r.update(of)
 		n := p.subscribe()
 		steps += n
 		l.shard.Work.Add(n)
-		if n > 0 || p.notified || p.executor == nil {
+		if p.notified || p.executor == nil {
 			p.notify()
 		}
 	}
-	return true
+	return steps < walkSteps
+}
+
+// update returns the running pipeline for the newest specification. One that has failed gets another try with it.
+func (r *pipelines) update(of *engine.Pipeline) *pipeline {
+	p := r.running[of.ID()]
+	switch {
+	case p == nil || (p.Pipeline != of && p.state == stateFailed):
+		p = &pipeline{Pipeline: of, loop: r.loop, state: stateWaiting}
+		p.inputs = map[record.Stream]*Subscription{}
+		r.running[of.ID()] = p
+		if out := r.loop.engine.Partition(of.Spec().Into); out != nil { // before a pipeline behind it trusts the clock
+			out.NoteStamps(engine.OwnStamps)
+		}
+	case p.Pipeline != of:
+		p.Pipeline, p.notified = of, true
+		p.restart.WantedBytes, p.startAfter = 0, 0
+	}
+	return p
 }
 
 func (r *pipelines) stopAll() {
@@ -145,35 +177,48 @@ func (r *pipelines) writeSteps() {
 	case !r.loop.mayMaintain():
 		r.stopAll()
 	default:
-		r.ready = slices.DeleteFunc(r.ready, func(p *pipeline) bool { return p.step == nil || p.write() })
+		r.ready = slices.DeleteFunc(r.ready, func(p *pipeline) bool { return p.write() })
 	}
 }
 
 // retry starts a failed pipeline again. With skipMessage, it passes over the message that has failed it.
 func (r *pipelines) retry(id uint32, skipMessage bool) error {
 	p := r.running[id]
-	if p == nil || p.state != stateFailed {
-		if skipMessage {
-			return problem.BadQuery.With("skip_message applies only to a pipeline that a message has failed")
-		}
+	switch {
+	case skipMessage && (p == nil || p.failedBy == nil):
+		return problem.BadQuery.With("skip_message applies only to a pipeline that a message has failed")
+	case skipMessage && !p.report.Journaled && !r.loop.broker.env.Journals():
+		return r.loop.broker.options.require(raftlog.FeatureJournals)
+	case p == nil || p.state != stateFailed:
 		return nil
 	}
 	r.stop(p)
+	again := r.update(p.Pipeline)
+	if skipMessage {
+		again.restart.Skip = append(p.restart.Skip, *p.failedBy) // the step that has skipped those was not written
+	}
 	r.reconcile()
 	return nil
 }
 
 // release drops the executor and everything that could wake the pipeline.
 func (p *pipeline) release() {
-	for _, sub := range p.inputs {
-		p.loop.Unsubscribe(sub)
-	}
-	clear(p.inputs)
-	p.loop.StopTimer(&p.timer)
-	p.executor, p.step = nil, nil
+	p.unsubscribe()
+	p.dropExecutor()
 }
 
-// fail ends the pipeline on this node for good.
+// dropExecutor leaves one that a worker has to be closed when it comes back.
+func (p *pipeline) dropExecutor() {
+	if p.executor != nil && !p.busy {
+		p.executor.Close()
+	}
+	p.loop.StopTimer(&p.timer)
+	p.executor, p.step = nil, nil
+	p.letters, p.resting = nil, false
+	p.forgetExecutor()
+}
+
+// fail ends the pipeline on this node, until it is resumed or replaced.
 func (p *pipeline) fail(reason string) {
 	p.state, p.reason = stateFailed, reason
 	p.release()
@@ -183,46 +228,41 @@ func (p *pipeline) fail(reason string) {
 // wait gives the executor up; reconcile begins another.
 func (p *pipeline) wait(reason string) {
 	p.state, p.reason = stateWaiting, reason
-	p.executor, p.step = nil, nil
+	p.dropExecutor()
 	p.loop.pipelines.due = true
 }
 
-// subscribe follows the partitions that the pipeline's topics have now, and returns how many it has looked at.
-func (p *pipeline) subscribe() (steps int) {
-	if p.state == stateFailed {
-		return 0
-	}
-	spec := p.Spec()
-	if p.loop.engine.Partition(spec.Into) == nil {
-		p.fail("the output topic was deleted")
-		return 0
-	}
-	for i := range spec.Inputs {
-		t := p.loop.engine.TopicByID(spec.Inputs[i].Topic)
-		if t == nil {
-			p.fail("an input topic was deleted")
-			break
+// onError deals with what has ended the executor.
+func (p *pipeline) onError(err error) {
+	failure, failed := errors.AsType[*eval.Failure](err)
+	shortage, short := errors.AsType[*eval.MemoryShortage](err)
+	switch {
+	case failed:
+		p.failedBy = failure.Message
+		p.fail(failure.Reason)
+	case short:
+		if p.restart.WantedBytes == 0 {
+			p.loop.broker.options.Logger.Warn("pipeline waits for memory",
+				"pipeline", p.Spec().Name, "bytes", shortage.Bytes)
 		}
-		if t.Partitions() == p.followed[i] {
-			continue
-		}
-		p.followed[i] = t.Partitions()
-		for _, s := range eval.Streams(p.loop.engine, &spec.Inputs[i]) {
-			steps++
-			if p.inputs[s] == nil {
-				p.inputs[s] = new(Subscription)
-				p.loop.Subscribe(p.inputs[s], s, p.notify)
-			}
-		}
+		p.restart.WantedBytes, p.startAfter = shortage.Bytes, p.loop.net.Now()+int64(reconcileEvery/2)
+		p.wait(shortage.Error())
+	case errors.Is(err, eval.ErrPaused):
+		p.wait("")
+	default:
+		p.wait(problem.From(err).Message)
 	}
-	return steps
 }
 
 // notify starts the pipeline, unless a worker has it or its step has yet to be written. If it cannot, reconcile tries
 // again.
 func (p *pipeline) notify() {
 	p.notified = true
-	if p.busy || p.step != nil || p.state == stateFailed {
+	if p.busy || p.resting || p.step != nil || p.letters != nil || p.state == stateFailed {
+		return
+	}
+	if p.executor == nil && p.Spec().Paused {
+		p.state, p.reason = statePaused, ""
 		return
 	}
 	if p.busy = p.start(); p.busy {
@@ -240,7 +280,7 @@ func (p *pipeline) start() bool {
 	}
 	if p.executor == nil {
 		into := l.engine.Partition(p.Spec().Into)
-		if into == nil {
+		if into == nil || l.net.Now() < p.startAfter {
 			return false
 		}
 		progress := l.shard.Steps().Progress(into, p.ID())
@@ -248,6 +288,7 @@ func (p *pipeline) start() bool {
 			return false
 		}
 		p.executor = eval.NewExecutor(&l.broker.env, p.Pipeline, progress)
+		p.executor.Restart = p.restart
 	}
 	executor := p.executor
 	return l.broker.pipelineWorkers.Add(func(w *eval.Worker) {
@@ -259,45 +300,56 @@ func (p *pipeline) start() bool {
 func (p *pipeline) onWorkDone(executor *eval.Executor, r eval.Result) {
 	l := p.loop
 	p.busy = false
-	if counts, known := executor.Counts(); known {
-		p.counts = counts
+	if p.executor != executor {
+		executor.Close()
+		if l.pipelines.running[p.ID()] == p {
+			p.notify()
+		}
+		return
 	}
-	switch {
-	case l.pipelines.running[p.ID()] != p:
-		return
-	case p.executor != executor:
-		p.notify()
-		return
-	case eval.IsFinal(r.Err):
-		p.fail(r.Err.Error())
-		return
-	case r.Err != nil:
-		p.wait(problem.From(r.Err).Message)
+	p.takeReport()
+	if r.Err != nil {
+		p.onError(r.Err)
 		return
 	}
 	p.state, p.reason = stateRunning, ""
+	p.restart.WantedBytes = 0
+	p.step = r.Step
+	if r.Letters != nil {
+		p.letters = &pipelineLetters{DeadLetters: r.Letters}
+	}
 	switch {
-	case r.Step != nil:
-		p.step = r.Step
+	case p.step != nil || p.letters != nil:
 		l.pipelines.ready = append(l.pipelines.ready, p)
-	case r.More || p.notified:
+	case r.More || (p.notified && !r.Resting):
 		p.notify()
-	default:
-		executor.Shrink()
-		if r.RetryAt != 0 {
-			l.SetTimer(&p.timer, r.RetryAt, func(int64) { p.notify() })
-		}
+	case r.RetryAt != 0:
+		p.resting = r.Resting
+		l.SetTimer(&p.timer, r.RetryAt, func(int64) {
+			p.resting = false
+			p.notify()
+		})
 	}
 }
 
-// write puts the pipeline's step into a batch; false: later.
+// write puts the pipeline's step into a batch, and sends its dead letters after it; false: later.
 func (p *pipeline) write() (done bool) {
-	l, step := p.loop, p.step
-	at := l.engine.Partition(p.Spec().Into)
-	if at == nil {
-		p.fail("the output topic was deleted")
+	if p.step == nil && p.letters == nil {
 		return true
 	}
+	at := p.loop.engine.Partition(p.Spec().Into)
+	switch {
+	case at == nil:
+		p.fail("the output topic was deleted")
+		return true
+	case p.step != nil && !p.writeStep(at):
+		return false
+	}
+	return p.letters == nil || p.sendLetters(at)
+}
+
+func (p *pipeline) writeStep(at *engine.Partition) (done bool) {
+	l, step := p.loop, p.step
 	const noKey = "a row has no key, and the output topic is compacted"
 	keyless := func(row record.Record) bool { return !row.HasKey }
 	if l.engine.Compacted(at.Stream()) && (p.reason == noKey || slices.ContainsFunc(step.Rows, keyless)) {
@@ -341,6 +393,9 @@ func (p *pipeline) write() (done bool) {
 		l.counters.MessagesPiped.Add(uint64(len(step.Rows)))
 		l.counters.MessagesAppended.Add(uint64(len(step.Rows)))
 		p.step = nil
+		if p.letters != nil {
+			p.letters.steps = step.Number + 1
+		}
 		p.state = stateRunning
 		p.reason = ""
 		p.notify()

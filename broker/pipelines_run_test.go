@@ -177,7 +177,7 @@ func TestPipelineWaitsForOlderBatches(t *testing.T) {
 		}
 		return err
 	}))
-	if counts, _ := run.Counts(); counts.Scanned > 1 {
+	if report, _ := run.Report(); report.Counts.Scanned > 1 {
 		t.Error("the last message was read before the second")
 	}
 	f.log.Release()

@@ -38,6 +38,7 @@ type Partition struct {
 	producers *producerTable // nil: it never had any
 
 	finished atomic.Uint64 // no holder needs what is below; written by the owner, under the lock of the holds
+	stamps   atomic.Uint32 // see Stamps; bits are only ever set
 }
 
 // group is one consumer group's progress in one partition.

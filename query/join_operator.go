@@ -31,15 +31,6 @@ func (j *Join) Operator() (Operator, error) {
 	return o, nil
 }
 
-// Renewed implements Operator.
-func (o *joinOperator) Renewed() (Operator, error) {
-	o.Shrink()
-	next := *o
-	next.emit = next.emitRow
-	next.enough = func() bool { return next.bytes >= finalizedBytesEnough }
-	return &next, nil
-}
-
 // Upgrade implements Operator.
 func (o *joinOperator) Upgrade() { o.upgraded = true }
 

@@ -32,8 +32,6 @@ type Operator interface {
 	// Shrink drops buffers, and the messages that its decoders and clocks still point to. If over half of its memory is
 	// unused, it copies the rest. It has no effect on rows.
 	Shrink()
-	// Renewed calls Shrink, and returns an operator that takes the place of this one.
-	Renewed() (Operator, error)
 
 	// CanAdopt returns nil if the state of old means the same here, and otherwise tells the user what differs. It
 	// depends on their definitions alone.

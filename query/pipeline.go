@@ -53,13 +53,6 @@ func (q *Query) Operator() (Operator, error) {
 	return o, nil
 }
 
-// Renewed implements Operator.
-func (o *queryOperator) Renewed() (Operator, error) {
-	next := *o
-	next.Shrink()
-	return &next, nil
-}
-
 // Upgrade implements Operator.
 func (o *queryOperator) Upgrade() {
 	o.upgraded = true

@@ -53,28 +53,62 @@ const (
 
 // Limits of pipelines.
 const (
-	pipeStepMessages        = 2048                   // messages that a step takes
-	pipeStepBytes           = 1 << 20                // of messages after which it takes no further one
-	pipeRowsBytes           = 1 << 20                // of rows, likewise
-	pipeStepRows            = 4 * pipeStepMessages   // rows, likewise
-	pipeMessageRows         = 8 << 20                // bytes of rows that may come of one message
-	pipeArenaKept           = 4 << 20                // memory for rows that a pipeline at work keeps
-	pipeIdleBytes           = 4 << 10                // of messages and rows, whose buffers an idle pipeline may keep
-	pipeReleaseEvery        = 5 * time.Second        // at most, because new decoders compile their schemas again
-	pipeHeldBytes           = 8 << 20                // of messages at hand, shared among the partitions
-	stateMemorySmall        = 1 << 20                // a state up to this size may use the last of the budget
-	pipeOpenBytesMin        = 16 << 20               // of open windows, however small the budget
-	pipePageBytesMin        = 16 << 10               // bytes of a partition that are read at a time, at least
-	pipePageEncoded         = 24                     // bytes of a page in a step
-	pipeStateSmall          = 4 << 10                // what a query remembers is logged with every step up to this size
-	pipeStateEvery          = 200 * time.Millisecond // between steps that log a large state, unless there is a backlog
-	pipeStatePerStep        = 64 << 10               // bytes of such a state for which a step takes as much again
-	pipeVisiblePollInterval = 2 * time.Millisecond   // between checks of whether older batches have become visible
-	pipeIdleAfter           = 2 * time.Second        // without a message, after which a partition holds no other back
-	pipeHoldMax             = 30 * time.Second       // that one message waits for partitions which are behind
-	strayFutureMs           = 3600e3                 // ahead of the clock, beyond which an event time is suspect
-	strayJumpMs             = 366 * 864e5            // beyond which a jump into the future is never believed
-	rewindSlackMs           = 60e3                   // by which times may differ that are of the same clock
-	strayRun                = 16                     // rising suspect times in a row, after which they are believed
-	strayRunFirst           = 2                      // the same, where there never was another time
+	pipeStepMessages = 2048                 // messages that a step takes
+	pipeStepBytes    = 1 << 20              // of messages after which it takes no further one
+	pipeRowsBytes    = 1 << 20              // of rows, likewise
+	pipeStepRows     = 4 * pipeStepMessages // rows, likewise
+	pipeMessageRows  = 8 << 20              // bytes of rows that may come of one message
+	pipePageEncoded  = 32                   // bytes of a page in a step, at most
+
+	pipeArenaKept    = 4 << 20              // memory for rows that a pipeline at work keeps
+	pipeIdleBytes    = 4 << 10              // of messages and rows, whose buffers an idle pipeline may keep
+	pipeReleaseEvery = 5 * time.Second      // at most, because new decoders compile their schemas again
+	pipeHeldBytes    = 32 << 20             // of messages at hand, shared among the partitions
+	pipeHeldBytesMin = 2 << 20              // the same, however small the budget
+	pipePageBytes    = 16 << 10             // of a partition that are read at a time, if their share allows it
+	pipePageBytesMin = 256                  // the same, if it does not
+	pipeCursorBytes  = 512                  // memory for a partition of a pattern, with its subscription
+	pipeScanPause    = 5 * time.Microsecond // for each partition, between two scans of very many
+	stateMemorySmall = 1 << 20              // a state up to this size may use the last of the budget
+)
+
+// Limits of saving a pipeline's state.
+const (
+	pipePieceBytesMax = 1 << 20 // of the state, in one step
+	pipeSaveHeadBytes = 96      // what a save has besides the state and the definition, at most
+	pipeJournalSteps  = 1 << 18 // after which a save is due however small they were, so that a replay stays short
+	pipeStateSmall    = 4 << 10 // a state up to this size is saved whenever that helps
+
+	pipeKeptSaveEvery = 10 * time.Minute      // between saves that only let the log free deleted messages
+	pipeLostSavePause = 16 * time.Microsecond // for each byte of state, between saves because a replay would lack some
+
+	// While a node does not know journals, each step holds the state.
+	pipeOpenBytesMin  = 16 << 20         // of open windows, however small the budget
+	pipeOldStatePause = time.Microsecond // for each byte of state, between steps without a backlog
+	pipeStatePerStep  = 64 << 10         // bytes of state for which a step takes as much again
+)
+
+// Limits of time in pipelines.
+const (
+	pipeVisiblePollInterval = 2 * time.Millisecond  // between checks of whether older batches have become visible
+	pipeIdleAfter           = 2 * time.Second       // without a message, after which a partition holds no other back
+	pipeHoldMax             = 30 * time.Second      // that one message waits for partitions which are behind
+	pipeClockCheckMin       = 50 * time.Millisecond // between steps that only the clock causes
+	pipeClockCheckMsMax     = 30e3                  // between looks at the clock, which may be set
+
+	clockGraceMs        = 500  // by which windows close after the clock, for the clock of the next leader
+	stampAgeMsMax       = 10e3 // from a server's stamp to its frame; an older timestamp is the message's own
+	unknownStampsWaitMs = 60e3 // after a start, until the clock closes windows of messages that it may not have stamped
+
+	punctualSlackMs = 1000    // by which a punctual message may be ahead, if the allowed lateness covers that
+	trustFactor     = 10      // times ahead are believed after so many times the punctual messages, or their duration,
+	trustPauseMsMin = 5e3     // but not after a shorter silence than this,
+	trustRunPauseMs = 600e3   // and always after this one if they are a run,
+	trustAheadMax   = 100_000 // or after so many, because they close no window meanwhile
+
+	strayFutureMs = 3600e3      // ahead of the clock, beyond which an event time is always suspect
+	strayJumpMs   = 366 * 864e5 // beyond which a jump into the future is never believed
+	rewindSlackMs = 60e3        // by which times may differ that are of the same clock
+	strayRun      = 16          // times in a row that count as a run, or as evidence of a punctual source
+	strayRunFirst = 2           // rising suspect times that are believed, where there never was another time
 )

@@ -3,182 +3,194 @@ package eval
 import (
 	"errors"
 	"fmt"
-	"math"
 	"runtime/debug"
 
-	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/internal/record"
 	"ayder/netpoll"
 	"ayder/query"
 	"ayder/query/schema"
 )
 
-// Executor is a pipeline's query, state and read position. It works in bounded steps, and belongs to a worker during a
-// step and to the loop otherwise.
+// Executor is a pipeline's query, state and read positions. It works in bounded pieces, and belongs to a worker during
+// one and to the loop otherwise. Decision 0016 describes its steps and its journal.
 //
-// After a restart it restores its state and replays the steps since then. A replay knows only their pages, and takes
-// the messages in a fixed order: by their time in the log, and for a join, the side that is behind first. That order is
-// part of the format. A new step may choose a better one (see pipeSource); if a replay would then give a different
-// result, the step logs its state and is never replayed.
+// It first recovers the state (pipeline_recover.go). Each step then looks for new messages (pipeline_inputs.go), takes
+// them in order (pipeline_order.go) or lets time pass (pipeline_time.go), and notes what it did (pipeline_journal.go).
 type Executor struct {
-	env     *Env
-	pipe    *engine.Pipeline
-	op      query.Operator
-	paced   query.Paced    // of a join
-	windows query.Windowed // nil: event time does not matter
-	flusher query.Flusher  // of a query
-	headers bool           // its filter reads them
+	env  *Env
+	pipe *engine.Pipeline
+	definition
+	Restart
 
-	schemas         uint32                  // how many its formats may know
-	from            engine.PipelineProgress // where it was taken up
-	replayed        int                     // steps of from.Journal that were read again
-	replaying       bool                    // one of them is
-	steps           uint64
-	stepsSinceState int // steps since it said what it remembers
-	stateBytes      int // bytes of that
-	lost            uint64
+	recovery  *recovery // nil: the state is complete
+	journaled bool      // else every step holds the whole state, as older nodes expect
+	startedAt int64
+	claim     memoryClaim
 
-	mustSave                 bool   // the step cannot be replayed
-	pauseUntil               int64  // no step is made before, so that a large state is not logged all the time
-	retryAt                  int64  // when to try again without new messages; 0: there is no need
-	logMs                    uint64 // the log's time
-	visibleBeforeMs, clockMs uint64 // messages stamped between these may have older ones still to come
+	steps       uint64
+	journalNext uint64
+	counts      query.Counts
+	lost        uint64 // messages, with those of all earlier steps
+	saver
 
+	inputs
+	draft
+	schemas      uint32 // how many its formats may know
+	pauseUntil   int64  // no step is made before
+	resting      bool   // it has not looked for new messages, because of that or of scanAfter
+	retryAt      int64  // when to try again without new messages; 0: there is no need
+	waitsFor     timeWait
 	usedBytes    int   // of the messages read and the rows made since the last release
 	releaseAfter int64 // the earliest time for the next
 
 	reader  Reader // of the worker that has the executor
-	sources [engine.PipelineInputsMax]pipeSource
 	message query.Message
-
-	arena        []byte // the rows being made
-	rows         []pipeRow
-	rowBytesLeft int // bytes of rows that one message may still make
-	rowsMax      int // bytes of rows at which the step is full
 }
 
-// pipeRow is a row in the arena: its key, then its value.
-type pipeRow struct {
-	key, value, end int
-	timeMs          uint64
-	hasKey          bool
+// Restart is what an executor learns from the one before it on this node.
+type Restart struct {
+	Skip        []MessageID // to pass over
+	WantedBytes int64       // of memory to reserve before it loads the state
 }
 
-// Step is a step that is ready to be written.
-type Step struct {
-	engine.PipelineStep
-	Rows  []record.Record
-	Size  int  // in a batch, at most, without the sections' headers
-	Piece bool // it has only some of the rows that one message made
+// MessageID names a message of a pipeline's input.
+type MessageID struct {
+	source           uint8
+	topic, partition uint32
+	offset           uint64
 }
 
-// pipeFailure is why a pipeline cannot go on, whoever runs it.
-type pipeFailure struct{ reason string }
+// definition is one revision of a pipeline, compiled.
+type definition struct {
+	revision  uint32
+	text      []byte
+	op        query.Operator
+	paced     query.Paced    // of a join
+	windows   query.Windowed // nil: event time does not matter
+	flusher   query.Flusher  // of a query
+	times     query.TimeOptions
+	remembers bool
+	headers   bool // its filter reads them
+}
 
-func (e *pipeFailure) Error() string { return e.reason }
+// Failure is why a pipeline cannot go on, whoever runs it.
+type Failure struct {
+	Reason  string
+	Message *MessageID // that has caused it, if one has
+}
 
-func failPipe(format string, args ...any) error { return &pipeFailure{fmt.Sprintf(format, args...)} }
+// Error returns the reason.
+func (e *Failure) Error() string { return e.Reason }
 
-// NewExecutor takes a pipeline up where it has come to.
+func failPipe(format string, args ...any) error {
+	return &Failure{Reason: fmt.Sprintf(format, args...)}
+}
+
+// ErrPaused ends the executor of a pipeline that is paused. Its state is saved.
+var ErrPaused = errors.New("the pipeline is paused")
+
+// NewExecutor takes a pipeline up where it has come to. It must be closed.
 func NewExecutor(env *Env, p *engine.Pipeline, from engine.PipelineProgress) *Executor {
-	return &Executor{env: env, pipe: p, from: from}
+	return &Executor{
+		env: env, pipe: p, recovery: &recovery{PipelineProgress: from}, startedAt: netpoll.Now(),
+		claim: memoryClaim{budget: env.StateMemory, tenant: p.Spec().Creator.Tenant},
+		steps: from.Steps, journalNext: from.JournalNext, lost: from.Lost,
+	}
 }
+
+// Close returns the executor's memory to the budget.
+func (r *Executor) Close() { r.claim.resize(0) }
 
 // Result is what came of a piece of work.
 type Result struct {
-	Step    *Step // nil: there is nothing to write
-	More    bool  // there is more to do at once
-	RetryAt int64 // when to try again even without new messages; 0: there is no need
-	Err     error
+	Step    *Step        // nil: there is nothing to write
+	Letters *DeadLetters // to be written once Step has committed, and before any more work
+	More    bool         // there is more to do at once
+	RetryAt int64        // when to try again even without new messages; 0: there is no need
+	Resting bool         // new messages must wait until then too
+	Err     error        // ends the executor: a *Failure, a *MemoryShortage, ErrPaused, or something temporary
 }
 
 // Work does the next piece of work and gives the executor back by calling done. Then the worker rests for producers,
 // less than for a query, because a pipeline must keep up with them.
 func (r *Executor) Work(w *Worker, done func(Result)) {
-	env := r.env
-	began := netpoll.Now()
-	produced := r.env.Produced()
-	step, more, err := r.work(w)
-	done(Result{step, more, r.retryAt, err})
-	env.pauseForProducers(pipePauseFactor*(netpoll.Now()-began), produced)
+	env, factor := r.env, int64(pipePauseFactor)
+	if r.recovery != nil || r.saving != nil { // no rows come meanwhile
+		factor = 1
+	}
+	began, produced := netpoll.Now(), env.Produced()
+	done(r.work(w))
+	env.pauseForProducers(factor*(netpoll.Now()-began), produced)
 }
 
-// work does the next piece of work: replaying a step of the journal, or a new step. more reports that there is more to
-// do immediately. A bug fails the pipeline, not the process.
-func (r *Executor) work(w *Worker) (step *Step, more bool, err error) {
+// work recovers a part of the state, or makes a step. A bug fails the pipeline, not the process.
+func (r *Executor) work(w *Worker) (result Result) {
 	defer func() {
 		if p := recover(); p != nil {
 			r.env.Logger.Error("bug: a pipeline failed",
 				"pipeline", r.pipe.Spec().Name, "panic", p, "stack", string(debug.Stack()))
-			step = nil
-			more = false
-			err = failPipe("it hit a server bug; see the server's log")
+			result = Result{Err: failPipe("it hit a server bug; see the server's log")}
 		}
 	}()
-	r.reader = w.readers[0]
-	if r.op == nil {
-		if err := r.build(); err != nil {
-			return nil, false, err
+	r.reader, r.retryAt = w.readers[0], 0
+	r.resting = false
+	r.begin()
+	if r.recovery != nil {
+		if err := r.recoverSome(); err != nil {
+			return Result{Err: err}
 		}
+		return Result{Letters: r.takeLetters(), More: true}
 	}
-	if r.replayed < len(r.from.Journal) {
-		err := r.replay(&r.from.Journal[r.replayed])
-		r.replayed++
-		return nil, true, err
-	}
-	if step, err = r.next(); step == nil && err == nil && r.retryAt == 0 {
+	step, err := r.next()
+	switch {
+	case err != nil:
+		return Result{Err: err}
+	case step == nil && r.resting:
+		return Result{RetryAt: max(r.scanAfter, r.pauseUntil), Resting: true}
+	case step == nil:
 		r.release()
 	}
-	return step, step != nil, err
+	r.trimClaim()
+	return Result{Step: step, Letters: r.takeLetters(), More: step != nil, RetryAt: r.retryAt}
 }
 
-// build makes the query and restores what it remembers.
-func (r *Executor) build() error {
-	p, err := ReadPlan(r.pipe.Spec().Text)
+// retry asks for more work at that time, or earlier.
+func (r *Executor) retry(at int64) {
+	if r.retryAt == 0 || at < r.retryAt {
+		r.retryAt = at
+	}
+}
+
+// compile makes a definition with an empty state.
+func (r *Executor) compile(revision uint32, text []byte) (d definition, _ error) {
+	p, err := ReadPlan(text)
 	if err != nil {
-		return failPipe("its definition can no longer be read: %v", err)
+		return d, failPipe("its definition can no longer be read: %v", err)
 	}
 	r.schemas = 1<<32 - 1
-	op, err := p.operator(r.schema)
-	if err != nil {
-		return failPipe("it no longer compiles: %v", err)
+	d = definition{revision: revision, text: text, remembers: p.Remembers()}
+	if d.op, err = p.operator(r.schema); err != nil {
+		return d, failPipe("it no longer compiles: %v", err)
 	}
-	query.LimitOpen(op, max(r.env.Memory.Share(query.OpenBytesMax), pipeOpenBytesMin))
-	if len(r.from.State) > 0 {
-		if err := op.Restore(r.from.State); err != nil {
-			return failPipe("its state cannot be restored: %v", err)
-		}
+	query.LimitOpen(d.op, max(r.env.Memory.Share(query.OpenBytesMax), pipeOpenBytesMin))
+	if p.query != nil {
+		d.times, d.headers = p.query.TimeOptions(), p.query.Filter.ReadsHeaders()
+	} else {
+		d.times = p.join.TimeOptions()
+		d.paced, _ = d.op.(query.Paced)
 	}
-	r.steps = r.from.Steps
-	r.stateBytes = len(r.from.State)
-	r.from.State = nil
-	r.stepsSinceState = len(r.from.Journal)
-	r.headers = p.query != nil && p.query.Filter.ReadsHeaders()
-	for i := range r.pipe.Spec().Inputs {
-		s := &r.sources[i]
-		s.index = i
-		s.cursors = make(map[uint32]*pipeCursor)
-		s.fill = r.fill
-	}
-	r.setOperator(op)
-	return nil
+	d.windows = query.AsWindowed(d.op)
+	d.flusher, _ = d.op.(query.Flusher)
+	return d, nil
 }
 
-func (r *Executor) setOperator(op query.Operator) {
-	r.op = op
-	if len(r.pipe.Spec().Inputs) > 1 {
-		r.paced, _ = op.(query.Paced)
+// use makes d the definition that runs.
+func (r *Executor) use(d definition) {
+	r.definition = d
+	if d.flusher != nil {
+		d.flusher.PauseWhen(r.full)
 	}
-	r.windows = query.AsWindowed(op)
-	if r.flusher, _ = op.(query.Flusher); r.flusher != nil {
-		r.flusher.PauseWhen(r.full)
-	}
-	for i := range r.pipe.Spec().Inputs {
-		if r.windows != nil {
-			r.sources[i].clock = r.windows.Clock(i)
-		}
-	}
+	r.dropPages()
 }
 
 // schema finds a schema among those that were registered when the step's messages were read.
@@ -189,377 +201,88 @@ func (r *Executor) schema(id uint32) (schema.Schema, bool) {
 	return r.env.schemaByID(id)
 }
 
-// replay has the query read the messages of a step again.
-func (r *Executor) replay(step *engine.PipelineRead) error {
-	r.schemas, r.replaying = step.Schemas, true
-	defer func() { r.replaying = false }()
-	r.begin()
-	var cursors []*pipeCursor
-	for _, page := range step.Pages {
-		c := r.cursor(page.Source, page.Partition)
-		c.next = page.From
-		c.end = page.To
-		c.saved = min(c.saved, page.From)
-		r.lost += page.To - page.From
-		cursors = append(cursors, c)
+// follow applies changes to the pipeline's specification. It comes after the look for new messages, so that none that
+// was produced after a change is read without it.
+func (r *Executor) follow() error {
+	if p := r.env.Engine.PipelineByID(r.pipe.ID()); p != nil {
+		r.pipe = p
 	}
-	if err := r.queueCursors(cursors); err != nil {
+	spec := r.pipe.Spec()
+	// A pipeline without state stays with the old steps while it can, so that it does not prevent a downgrade.
+	if !r.journaled && (spec.IsExtended() || ((r.remembers || r.Skip != nil) && r.env.Journals())) {
+		r.op.Upgrade()
+		r.journaled = true
+	}
+	if spec.Revision == r.revision {
+		return nil
+	}
+	if spec.Discarded > r.revision {
+		return r.discard(r.latest())
+	}
+	d, err := r.compile(spec.Revision, spec.Text)
+	if err != nil {
 		return err
 	}
-	for c := r.pick(); c != nil; c = r.pick() {
-		there, err := r.take(c)
-		if err != nil {
-			return err
-		}
-		if there {
-			r.lost--
-		}
-		r.arena, r.rows = r.arena[:0], r.rows[:0] // written already
+	if err := d.op.CanAdopt(r.op); err != nil {
+		return failPipe("its new definition cannot keep the open windows: %v", err)
 	}
-	for _, c := range cursors {
-		c.mergeCursor = mergeCursor{extent: c.extent}
-		c.read, c.next = c.end, c.end
-	}
+	d.op.Upgrade()
+	d.op.Adopt(r.op)
+	r.use(d)
+	r.mustSave = true // a replay finds its definition in the save
 	return nil
 }
 
-// next builds a step from unread messages, or returns nil if none can be taken now.
-func (r *Executor) next() (*Step, error) {
-	r.schemas = uint32(len(r.env.Engine.Schemas()))
-	r.begin()
-	if r.pending() {
-		return r.finish(nil, 0)
-	}
-	if netpoll.Now() < r.pauseUntil {
-		r.retryAt = r.pauseUntil
-		return nil, nil
-	}
-	r.visibleBeforeMs = r.env.VisibleBeforeMs()
-	cursors, err := r.unread()
+// discard starts the current definition without open windows. It keeps the event times that were reached, so that no
+// closed window gets another row, but not beyond the clock: that is the way out after a wrong time.
+func (r *Executor) discard(latestMs [engine.PipelineInputsMax]int64) error {
+	spec := r.pipe.Spec()
+	d, err := r.compile(spec.Revision, spec.Text)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	r.clockMs, r.logMs = r.env.Stamp(), r.env.Now()
-	if err := r.queueCursors(cursors); err != nil {
-		return nil, err
-	}
-	taken, size := 0, 0
-	for r.canTakeMore(taken, size) {
-		c := r.pick()
-		if c == nil {
-			if r.mustSave && taken > 0 && r.stateBytes > pipeStateSmall {
-				r.pauseUntil = netpoll.Now() + int64(pipeStateEvery)
-			}
-			break
-		}
-		there, err := r.take(c)
-		if err != nil {
-			return nil, err
-		}
-		if there {
-			taken++
-			size += len(r.message.Key) + len(r.message.Value)
+	d.op.Upgrade()
+	for i := 0; i < len(spec.Inputs) && d.windows != nil && err == nil; i++ {
+		if latestMs[i] != noTime {
+			err = d.windows.Advance(i, min(latestMs[i], int64(r.env.Stamp())), func(query.Row) {})
 		}
 	}
-	return r.finish(cursors, taken)
-}
-
-// canTakeMore reports whether the step may take another message. One that logs a large state takes more, to be worth
-// it.
-func (r *Executor) canTakeMore(taken, size int) bool {
-	n := 1
-	if r.mustSave {
-		n += r.stateBytes / pipeStatePerStep
-	}
-	return taken < n*pipeStepMessages && size < n*pipeStepBytes && len(r.rows) < pipeStepRows && !r.full()
-}
-
-// full reports whether the step has all the rows that it may have.
-func (r *Executor) full() bool {
-	return !r.replaying && len(r.arena)+len(r.rows)*record.RecordHeaderBytes >= r.rowsMax
-}
-
-// pending reports whether closed windows have rows that are in no step yet.
-func (r *Executor) pending() bool { return r.flusher != nil && r.flusher.Pending() }
-
-// frameBytes is the space that a batch has for rows and state.
-func (r *Executor) frameBytes() int {
-	return r.env.StepBytesMax - engine.PipelinePagesMax*pipePageEncoded
-}
-
-// begin starts a step.
-func (r *Executor) begin() {
-	if cap(r.arena) > pipeArenaKept {
-		r.arena = nil
-	}
-	r.arena = r.arena[:0]
-	r.rows = r.rows[:0]
-	r.rowsMax = min(pipeRowsBytes, r.frameBytes()/8)
-	r.mustSave, r.retryAt = false, 0
-	for i := range r.sources {
-		r.sources[i].pipeStepState = pipeStepState{freeMs: math.MinInt64}
-	}
-}
-
-// cursor is that of an input partition.
-func (r *Executor) cursor(source uint8, partition uint32) *pipeCursor {
-	c := r.sources[source].cursors[partition]
-	if c == nil {
-		at := r.pipe.Position(&r.from, source, 0, partition)
-		stream := record.Stream{Topic: r.pipe.Spec().Inputs[source].Topic, Partition: partition}
-		c = &pipeCursor{source: source, read: at, saved: at, latestMs: noTime}
-		c.extent = &extent{stream: stream, first: at, next: at, headers: r.headers}
-		r.sources[source].cursors[partition] = c
-	}
-	return c
-}
-
-// unread returns the cursors that have something to read, by source and partition.
-func (r *Executor) unread() (cursors []*pipeCursor, err error) {
-	for source := range r.pipe.Spec().Inputs {
-		streams := Streams(r.env.Engine, &r.pipe.Spec().Inputs[source])
-		if len(streams) == 0 {
-			return nil, failPipe("an input topic was deleted")
-		}
-		for _, s := range streams {
-			at := r.env.Engine.Partition(s)
-			if at == nil {
-				return nil, failPipe("an input topic was deleted")
-			}
-			c, st := r.cursor(uint8(source), s.Partition), at.Stats()
-			if st.Next > c.end {
-				c.end = st.Next
-				r.noteGrowth(c)
-			}
-			if c.saved < min(c.read, st.Floor) { // the journal keeps deleted messages on the disk
-				r.mustSave = true
-			}
-			c.from = c.read
-			if c.read < c.end {
-				cursors = append(cursors, c)
-			}
-		}
-	}
-	return cursors, nil
-}
-
-// queueCursors shares the memory among cursors, and puts those that have a message into their heaps.
-func (r *Executor) queueCursors(cursors []*pipeCursor) error {
-	n := len(cursors)
-	for _, c := range cursors {
-		s := &r.sources[c.source]
-		s.most, s.bytes = max(mergePageMessages, scanPageMessages/n), max(pipePageBytesMin, scanPageBytes/n)
-		c.page.large = max(s.bytes, r.env.Memory.Share(pipeHeldBytes)/n)
-		there, err := r.place(c)
-		if err != nil {
-			return err
-		}
-		if there {
-			s.heap.push(c.rank(), c)
-		}
-	}
-	return nil
-}
-
-// take feeds the query the message of c, which is at the top of its heap, and advances. It returns false if the message
-// has since been deleted.
-func (r *Executor) take(c *pipeCursor) (there bool, err error) {
-	s := &r.sources[c.source]
-	if there, err = s.get(&c.mergeCursor, c.i, &r.message); there {
-		err = r.push(c)
-	}
-	if err != nil {
-		return false, err
-	}
-	r.noteTaken(c)
-	c.read = c.head().offset + 1
-	c.i++
-	more, err := r.place(c)
-	s.heap.moved(c.rank(), more)
-	if !more {
-		s.freeMs = math.MinInt64 // it may hold the others back now
-	}
-	return there, err
-}
-
-// push gives the query the message at hand.
-func (r *Executor) push(c *pipeCursor) (err error) {
-	m := &r.message
-	r.rewind(c)
-	r.rowBytesLeft = pipeMessageRows
-	if c.stray {
-		err = r.windows.PushStray(int(c.source), m, r.emit)
-	} else {
-		err = r.op.Push(int(c.source), m, r.emit)
-	}
-	if err != nil {
-		return failPipe("message at offset %d of partition %d: %v", m.Offset, m.Partition, err)
-	}
-	if r.rowBytesLeft < 0 {
-		return failPipe("message at offset %d of partition %d produces more than %d bytes of rows",
-			m.Offset, m.Partition, pipeMessageRows)
-	}
-	return nil
-}
-
-// flush adds as many pending rows as fit in a batch next to the state, which can only shrink as a result.
-func (r *Executor) flush() error {
-	space := r.frameBytes() - min(len(r.op.AppendState(nil)), engine.PipelineStateMax)
-	r.rowsMax = max(1, space-space/8) // the last row goes beyond it
-	r.rowBytesLeft, r.mustSave = math.MaxInt, true
-	if err := r.flusher.Flush(r.emit); err != nil {
-		return failPipe("%v", err)
-	}
-	return nil
-}
-
-// emit takes a row.
-func (r *Executor) emit(row query.Row) {
-	r.rowBytesLeft -= len(row.Key) + len(row.JSON) + record.RecordHeaderBytes
-	if r.rowBytesLeft < 0 {
-		return
-	}
-	at := pipeRow{key: len(r.arena), timeMs: row.TimeMs}
-	if at.hasKey = row.Key != nil && len(row.Key) <= record.KeyBytesMax; at.hasKey {
-		r.arena = append(r.arena, row.Key...)
-	}
-	at.value = len(r.arena)
-	r.arena = append(r.arena, row.JSON...)
-	at.end = len(r.arena)
-	r.rows = append(r.rows, at)
-}
-
-// fill adds a partition's next messages to a page, if there are any. Deleted messages are skipped.
-func (r *Executor) fill(p *scanPage, at *extent, most, bytes int) error {
-	if !r.replaying { // what was read once may be read again for as long as it is there, floor or not
-		at.next = min(max(at.next, r.floor(at)), at.end)
-	}
-	before := p.size()
-	err := p.fill(r.reader, at, most, bytes, func() error { return r.skipDeleted(at) })
-	r.usedBytes += p.size() - before
+	r.use(d)
+	r.journaled, r.mustSave = true, true
 	return err
 }
 
-// skipDeleted skips ahead to the first retained message if the next ones have been deleted.
-func (r *Executor) skipDeleted(c *extent) error {
-	if r.env.Engine.TopicByID(c.stream.Topic) == nil {
-		return failPipe("an input topic was deleted")
-	}
-	floor := r.floor(c)
-	if floor <= c.next {
-		return problem.Damaged.With("the message at offset %d of partition %d is missing", c.next, c.stream.Partition)
-	}
-	c.next = min(floor, c.end)
-	return nil
-}
-
-// floor is the first offset that the partition keeps.
-func (r *Executor) floor(c *extent) uint64 {
-	if p := r.env.Engine.Partition(c.stream); p != nil {
-		return p.Stats().Floor
-	}
-	return 0
-}
-
-// finish makes the step of what was taken.
-func (r *Executor) finish(cursors []*pipeCursor, taken int) (*Step, error) {
-	s := &Step{}
-	s.Pipeline = r.pipe.ID()
-	s.Number = r.steps
-	s.Schemas = r.schemas
-	span := uint64(0)
-	for _, c := range cursors {
-		if c.read > c.from {
-			s.Pages = append(s.Pages, engine.PipelinePage{
-				Source: c.source, Partition: c.stream.Partition, From: c.from, To: c.read,
-			})
-			span += c.read - c.from
-		}
-	}
-	if r.pending() {
-		if err := r.flush(); err != nil {
-			return nil, err
-		}
-		s.Piece = r.pending() || len(s.Pages) == 0
-	} else if len(s.Pages) == 0 {
-		return nil, nil
-	}
-	s.Lost = r.lost + span - uint64(taken)
-	r.lost = 0
-	// A step that lost messages is not replayed, because they would be counted again each time.
-	r.stepsSinceState++
-	if r.mustSave || r.stateBytes <= pipeStateSmall || r.stepsSinceState > engine.PipelineJournalMax || s.Lost > 0 {
-		s.HasState, s.State = true, r.op.AppendState(nil)
-		if len(s.State) > engine.PipelineStateMax {
-			return nil, failPipe("state too large: %d bytes, the limit is %d",
-				len(s.State), engine.PipelineStateMax)
-		}
-		r.stepsSinceState, r.stateBytes = 0, len(s.State)
-		for i := range r.sources {
-			for _, c := range r.sources[i].cursors {
-				c.saved = c.read
+// latest is the event time that each source has reached, or noTime.
+func (r *Executor) latest() (ms [engine.PipelineInputsMax]int64) {
+	for i := range ms {
+		ms[i] = noTime
+		if r.windows != nil && i < len(r.pipe.Spec().Inputs) {
+			if at, ok := r.windows.Latest(i); ok {
+				ms[i] = at
 			}
 		}
 	}
-	r.steps++
-	r.usedBytes += len(r.arena)
-	s.take(r)
-	return s, nil
+	return ms
 }
 
-// take copies the rows, because the arena is used again while they are written.
-func (s *Step) take(r *Executor) {
-	arena := append([]byte(nil), r.arena...)
-	s.Rows = make([]record.Record, len(r.rows))
-	for i, row := range r.rows {
-		s.Rows[i] = record.Record{
-			TimeMs: row.timeMs, HasKey: row.hasKey, Key: arena[row.key:row.value:row.value],
-			Value: arena[row.value:row.end:row.end],
-		}
-	}
-	s.Size = len(arena) + len(s.Rows)*record.RecordHeaderBytes + len(s.State) + len(s.Pages)*pipePageEncoded
-}
-
-// Shrink drops the buffers that are cheap to make again, for a pipeline that has nothing to read.
-func (r *Executor) Shrink() {
-	r.arena, r.rows = nil, nil
-	r.message = query.Message{}
-	for i := range r.sources {
-		s := &r.sources[i]
-		s.oversized, s.peeked = scanPage{}, query.Message{}
-		for _, c := range s.cursors {
-			if c.i >= len(c.page.messages) {
-				c.mergeCursor = mergeCursor{extent: c.extent}
-			}
-		}
-	}
-}
-
-// release gives back all memory but the query's state, or sets retryAt if it has done so lately. The operator's
-// decoders point into the last page, and its tables are as large as they ever were, so it is replaced as in a restart.
-// That copies the state, which is worth it only after as many bytes of messages and rows.
+// release gives back the buffers of a pipeline that has nothing to do. Those of its operator and the messages that wait
+// for their turn cost more to make again, so they go seldom.
 func (r *Executor) release() {
-	if r.usedBytes <= max(pipeIdleBytes, r.stateBytes) {
+	if r.usedBytes == 0 {
 		return
 	}
-	now := netpoll.Now()
-	if now < r.releaseAfter {
-		r.retryAt = r.releaseAfter
+	r.draft, r.message = draft{}, query.Message{}
+	r.dropEmptyPages()
+	if r.usedBytes <= pipeIdleBytes {
 		return
 	}
-	r.usedBytes, r.releaseAfter = 0, now+int64(pipeReleaseEvery)
-	for i := range r.sources {
-		for _, c := range r.sources[i].cursors {
-			c.i, c.next = len(c.page.messages), c.read // what waits for a join's other side is read again
-		}
+	if now := netpoll.Now(); now < r.releaseAfter {
+		r.retry(r.releaseAfter)
+	} else {
+		r.usedBytes, r.releaseAfter = 0, now+int64(pipeReleaseEvery)
+		r.op.Shrink()
+		r.dropPages()
 	}
-	r.Shrink()
-	op, err := r.op.Renewed()
-	if err != nil {
-		r.env.Logger.Error("bug: a pipeline cannot restore its state", "pipeline", r.pipe.Spec().Name, "error", err)
-		return
-	}
-	r.setOperator(op)
 }
 
 // Counts is what became of the messages that a pipeline has read.
@@ -569,17 +292,27 @@ type Counts struct {
 	Unusable     [engine.PipelineInputsMax]map[string]int
 }
 
-// Counts returns the counts of the messages given to the query, including those before a restart, or false if they are
-// not known yet.
-func (r *Executor) Counts() (Counts, bool) {
-	if c, ok := r.op.(query.Counted); ok {
-		return Counts{c.Counts(), c.FirstSkipped(), c.Unusable()}, true
-	}
-	return Counts{}, false
+// Report is what an executor knows beyond its steps.
+type Report struct {
+	Counts      Counts // with those from before a restart
+	Lost        uint64
+	MemoryBytes int64
+	WatermarkMs *int64
+	WaitsFor    fmt.Stringer
+	Journaled   bool
 }
 
-// IsFinal reports whether an error stops a pipeline permanently rather than temporarily.
-func IsFinal(err error) bool {
-	var f *pipeFailure
-	return errors.As(err, &f)
+// Report returns false until the state is recovered.
+func (r *Executor) Report() (Report, bool) {
+	if r.recovery != nil {
+		return Report{}, false
+	}
+	report := Report{
+		Counts: Counts{Counts: r.counts}, Lost: r.lost, MemoryBytes: r.claim.bytes, WatermarkMs: r.watermark(),
+		WaitsFor: r.waitsFor, Journaled: r.journaled,
+	}
+	if c, ok := r.op.(query.Counted); ok {
+		report.Counts.FirstSkipped, report.Counts.Unusable = c.FirstSkipped(), c.Unusable()
+	}
+	return report, true
 }

@@ -48,7 +48,7 @@ func TestAnIdlePipelineKeepsNoPage(t *testing.T) {
 		if s.drain() == 0 {
 			t.Errorf("%s has read nothing", c.what)
 		}
-		s.Shrink()
+		s.rows = nil
 		with := liveBytes()
 		s.Executor = nil
 		if kept := with - liveBytes(); kept > c.most {
@@ -65,15 +65,15 @@ func TestAPipelineReleasesItsMemorySeldomAndKeepsItsCounts(t *testing.T) {
 	f.produceTo("l", 0, slices.Concat([]string{"no JSON"}, timed(0, 1000))...)
 	s.releaseAfter = 1 << 62
 	s.drain()
-	op := s.op
-	before, _ := s.Counts()
+	report, _ := s.Report()
+	before := report.Counts
 	if s.retryAt != s.releaseAfter || before.FirstSkipped[0].Reason == "" {
 		t.Fatalf("it asks to go on at %d, and counts %+v", s.retryAt, before)
 	}
 	s.releaseAfter = 0
 	s.drain()
-	if after, _ := s.Counts(); s.op == op || s.retryAt != 0 || !reflect.DeepEqual(before, after) {
-		t.Errorf("renewed: %v; it goes on at %d, and counts %+v after %+v", s.op != op, s.retryAt, after, before)
+	if after, _ := s.Report(); s.usedBytes != 0 || s.retryAt != 0 || !reflect.DeepEqual(before, after.Counts) {
+		t.Errorf("it has used %d bytes, goes on at %d, and counts %+v after %+v", s.usedBytes, s.retryAt, after, before)
 	}
 	f.produceTo("r", 0, timed(0, 1000)...)
 	if read := s.drain(); read != 2001 {

@@ -1,6 +1,9 @@
 package eval
 
-import "sync"
+import (
+	"fmt"
+	"sync"
+)
 
 // StateMemory is the budget that the states of all pipelines share. Any goroutine may use it.
 //
@@ -51,7 +54,8 @@ func (m *StateMemory) free(tenant string, size int64) (free, of int64, ofTenant 
 	if m.limit == 0 {
 		return 1 << 62, 1 << 62, false
 	}
-	if of = m.limit; size > stateMemorySmall {
+	of = m.limit
+	if size > stateMemorySmall {
 		of -= m.limit / 8
 	}
 	if share := m.limit / 2; tenant != "" && share-m.byTenant[tenant] < of-m.used {
@@ -80,8 +84,53 @@ func (c *memoryClaim) resize(bytes int64) bool {
 	}
 	c.bytes = bytes
 	m.used += more
-	if m.byTenant[c.tenant] += more; m.byTenant[c.tenant] == 0 {
+	m.byTenant[c.tenant] += more
+	if m.byTenant[c.tenant] == 0 {
 		delete(m.byTenant, c.tenant)
 	}
 	return true
+}
+
+// MemoryShortage ends the executor of a pipeline that does not fit the budget. Its state is in the log.
+type MemoryShortage struct{ Bytes int64 }
+
+// Error says what it waits for.
+func (e *MemoryShortage) Error() string {
+	return fmt.Sprintf("it waits for %.1f MiB of the pipelines' memory", float64(e.Bytes)/(1<<20))
+}
+
+// memoryBytes is what counts against the budget. A plain filter has nothing that could grow, and never waits.
+func (r *Executor) memoryBytes() (n int64) {
+	if r.remembers {
+		n = int64(r.op.MemoryBytes())
+	}
+	for i := range r.pipe.Spec().Inputs {
+		if r.pipe.Spec().Inputs[i].Pattern != nil {
+			n += int64(len(r.sources[i].cursors)) * pipeCursorBytes
+		}
+	}
+	return n
+}
+
+// fits reserves what the state takes now, and if possible a little more, so that few messages need the lock.
+func (r *Executor) fits() bool {
+	n := r.memoryBytes()
+	return n <= r.claim.bytes || r.claim.resize(n+n/32) || r.claim.resize(n)
+}
+
+// checkMemory returns a *MemoryShortage unless the state fits. That asks for an eighth more, or the pipeline would come
+// back into the space that it has just left, and stop at the same message.
+func (r *Executor) checkMemory() error {
+	if r.fits() {
+		return nil
+	}
+	n := r.memoryBytes()
+	return &MemoryShortage{n + n/8}
+}
+
+// trimClaim returns the memory of closed windows to the budget.
+func (r *Executor) trimClaim() {
+	if n := r.memoryBytes(); r.claim.bytes > n+n/7 {
+		r.claim.resize(n)
+	}
 }

@@ -3,10 +3,11 @@ package eval
 import (
 	"math"
 
+	"ayder/engine"
 	"ayder/netpoll"
 )
 
-// pipeSource is one input of a pipeline.
+// sourceOrder decides the order in which the messages of one input are taken.
 //
 // The query's watermark follows the latest time it has seen, so the read order is what keeps messages from being late:
 //
@@ -15,35 +16,23 @@ import (
 //     behind and not idle. In effect the watermark is the minimum over the partitions. Waiting messages stay in the
 //     log.
 //   - A stray, a message whose time is probably wrong, is taken at once and does not move the watermark.
-type pipeSource struct {
-	pager
-	pipeStepState
-	index   int
-	cursors map[uint32]*pipeCursor // by partition
-	grewAt  int64                  // when a partition last grew
-	wokeAt  int64                  // when one did after all had been idle
+type sourceOrder struct {
+	heap   mergeHeap[*pipeCursor]
+	held   bool  // its next message waits, so it is done for this step
+	freeMs int64 // event time up to which no partition holds messages back, at least
+	grewAt int64 // when a partition last grew
+	wokeAt int64 // when one did after all had been idle
+
+	idle       bool  // it has passed its idle timeout
+	idleFromMs int64 // the event time that it had reached by then
 
 	future   int   // rising times ahead of the clock, since the last time that was not
 	futureMs int64 // the last time ahead of the clock; not the highest, or nothing would rise after a wrong one
 	earlyMs  int64 // the last watermark that a message from the future has set, and not the server's clock
 }
 
-// pipeStepState is a source's part in the step being made.
-type pipeStepState struct {
-	heap    mergeHeap[*pipeCursor]
-	freeMs  int64       // event time up to which no partition holds messages back, at least
-	last    *pipeCursor // that a message was taken from
-	highest mergeRank   // of the messages taken, in the order of a replay
-}
-
-// pipeCursor is how far a pipeline has read an input partition.
-type pipeCursor struct {
-	mergeCursor
-	source uint8
-	saved  uint64 // where the state was last logged
-	from   uint64 // where the step began
-	read   uint64 // the first offset that was not taken
-
+// cursorOrder is a partition's part in that.
+type cursorOrder struct {
 	latestMs  int64 // event time that the partition has reached
 	grewAt    int64 // when it last grew
 	late      bool  // its last message was behind the watermark: waiting for more of them helps nobody
@@ -53,12 +42,13 @@ type pipeCursor struct {
 }
 
 // noteGrowth notes that c's partition has grown.
-func (r *Executor) noteGrowth(c *pipeCursor) {
+func (r *Executor) noteGrowth(c *pipeCursor, now int64) {
 	s := &r.sources[c.source]
-	if c.grewAt = netpoll.Now(); s.grewAt == 0 || c.grewAt-s.grewAt > int64(pipeIdleAfter) {
-		s.wokeAt = c.grewAt // an import may be starting: every partition gets time to show up
+	if s.grewAt == 0 || now-s.grewAt > int64(pipeIdleAfter) {
+		s.wokeAt = now // an import may be starting: every partition gets time to show up
 	}
-	s.grewAt = c.grewAt
+	c.grewAt, s.grewAt = now, now
+	s.idle = false
 }
 
 // place finds where c's message belongs. False: it has none.
@@ -67,11 +57,11 @@ func (r *Executor) place(c *pipeCursor) (there bool, err error) {
 	times, err := s.nextTimes(&c.mergeCursor)
 	switch {
 	case len(times) == 0:
-		c.read = c.next
+		r.readTo(c, c.next)
 		return false, err
-	case r.replaying || r.windows == nil:
+	case r.recovery != nil || r.windows == nil:
 		c.placeMs = int64(c.head().timeMs)
-	case (r.inFuture(times[0]) && !r.trustsFutureTime(s, times[0])) ||
+	case r.distrusts(s, c) || (r.inFuture(times[0]) && !r.trustsFutureTime(s, times[0])) ||
 		(!r.unordered(c) && r.makesNextLate(times[0], times[1:])):
 		c.placeMs, c.stray = noTime, true
 	default:
@@ -98,7 +88,7 @@ func (r *Executor) trustsFutureTime(s *pipeSource, ms int64) bool {
 // from then on. The log's time has then been as far, and the message is of the time at which it was written.
 func (r *Executor) rewind(c *pipeCursor) {
 	presentMs, logMs := int64(r.clockMs)+rewindSlackMs, int64(r.logMs)
-	if logMs <= presentMs || r.replaying || r.windows == nil || c.stray || c.placeMs == noTime {
+	if logMs <= presentMs || r.windows == nil || c.placeMs == noTime {
 		return
 	}
 	s := &r.sources[c.source]
@@ -113,16 +103,17 @@ func (r *Executor) rewind(c *pipeCursor) {
 		return
 	}
 	r.windows.Rewind(s.index, ms)
-	r.mustSave, s.freeMs = true, math.MinInt64
+	r.entry.time(actionRewind, s.index, ms)
+	s.freeMs = math.MinInt64
 	for _, c := range s.cursors {
 		c.latestMs = min(c.latestMs, ms)
 	}
 }
 
 // unordered reports whether strays are the rule in c's partition, as in a history stored newest first. They close no
-// window, so the state would grow until the pipeline fails.
+// window, so the state would grow without end.
 func (r *Executor) unordered(c *pipeCursor) bool {
-	return c.strays >= strayRun && r.stateBytes >= pipeStatePerStep
+	return c.strays >= strayRun && r.op.StateBytes() >= pipeStatePerStep
 }
 
 // makesNextLate reports whether a message would make most of the next ones in its partition late.
@@ -143,14 +134,12 @@ func (r *Executor) pick() *pipeCursor {
 		return r.first(0)
 	}
 	behind, both := r.paced.Order()
-	if !both && !r.replaying && r.fellBack(1-behind) {
+	if !both && r.fellBack(1-behind) {
 		if c := r.first(1 - behind); c != nil {
-			r.mustSave = true
 			return c
 		}
 	}
-	// A replay takes everything that its step took, even if the messages that unblocked the other side are lost.
-	if c := r.first(behind); c != nil || (!both && !r.replaying) {
+	if c := r.first(behind); c != nil || !both {
 		return c
 	}
 	return r.first(1 - behind)
@@ -166,21 +155,23 @@ func (r *Executor) fellBack(side int) bool {
 // first is the cursor with a source's earliest message. If that has to wait, the source is done for this step.
 func (r *Executor) first(source int) *pipeCursor {
 	s := &r.sources[source]
-	if len(s.heap) == 0 {
+	if len(s.heap) == 0 || s.held {
 		return nil
 	}
 	c := s.heap[0].of
-	if r.replaying || r.windows == nil || len(s.cursors) == 1 {
+	if r.windows != nil && !c.stray && r.distrusts(s, c) { // punctual messages may have been taken since it was placed
+		c.placeMs, c.stray = noTime, true
+	}
+	if r.windows == nil || len(s.cursors) == 1 {
 		return c
 	}
 	until := r.holdUntil(s, c)
 	if until == 0 {
 		return c
 	}
-	s.heap = nil
-	if r.retryAt == 0 || until < r.retryAt {
-		r.retryAt = until
-	}
+	s.held = true
+	r.retry(until)
+	r.waitsFor = timeWait{kind: waitPartitions, input: r.inputName(s)}
 	return nil
 }
 
@@ -210,44 +201,51 @@ func (r *Executor) holdUntil(s *pipeSource, c *pipeCursor) (until int64) {
 // slowest finds the partition that is furthest behind among those that were read to their end and are not idle. It
 // returns how far the others may go, and when it will be idle.
 func (r *Executor) slowest(s *pipeSource, at int64) (freeMs, idleAt int64) {
-	latest, ok := r.windows.Latest(s.index)
-	if !ok {
-		latest = noTime
-	}
+	latest := r.latest()[s.index]
 	freeMs = math.MaxInt64
 	for _, c := range s.cursors {
-		idle := max(c.grewAt, s.wokeAt) + int64(pipeIdleAfter)
-		if c.read < c.end || c.late || idle <= at {
-			continue
-		}
-		if c.latestMs == noTime || r.windows.Reach(c.latestMs) < latest { // the watermark went on while it was idle
-			c.latestMs = latest
-		}
-		if c.latestMs == noTime {
-			return noTime, idle
-		}
-		if reach := r.windows.Reach(c.latestMs); reach < freeMs {
+		if reach, idle := r.holdsAt(s, c, latest, at); reach < freeMs {
 			freeMs, idleAt = reach, idle
 		}
 	}
 	return freeMs, idleAt
 }
 
+// holdsAt returns how far c lets the other partitions go, and until when.
+func (r *Executor) holdsAt(s *pipeSource, c *pipeCursor, latest, at int64) (freeMs, idleAt int64) {
+	idleAt = max(c.grewAt, s.wokeAt) + int64(pipeIdleAfter)
+	if c.read < c.end || c.late || idleAt <= at {
+		return math.MaxInt64, 0
+	}
+	if c.latestMs == noTime || r.windows.Reach(c.latestMs) < latest { // the watermark went on while it was idle
+		c.latestMs = latest
+	}
+	if c.latestMs == noTime {
+		return noTime, idleAt
+	}
+	return r.windows.Reach(c.latestMs), idleAt
+}
+
+// noteDrained notes that c has no more messages, so that it may hold the others back now.
+func (r *Executor) noteDrained(c *pipeCursor) {
+	s := &r.sources[c.source]
+	if r.windows != nil && s.freeMs != math.MinInt64 {
+		freeMs, _ := r.holdsAt(s, c, r.latest()[s.index], c.grewAt)
+		s.freeMs = min(s.freeMs, freeMs)
+	}
+	if len(s.cursors) > engine.PipelinePagesMax { // or each of them would keep a page
+		c.mergeCursor = mergeCursor{extent: c.extent}
+	}
+}
+
 // noteTaken notes that the query was given c's message.
 func (r *Executor) noteTaken(c *pipeCursor) {
-	if r.replaying || r.windows == nil {
+	if r.windows == nil {
 		return
 	}
 	s, ms := &r.sources[c.source], c.times[c.i]
-	rank := c.rankAt(int64(c.head().timeMs))
-	if c.stray || (c != s.last && rank.before(s.highest)) {
-		r.mustSave = true
-	}
-	s.last = c
+	r.noteTime(s, c)
 	c.heldSince = 0
-	if s.highest.before(rank) {
-		s.highest = rank
-	}
 	switch {
 	case ms == noTime:
 	case !r.inFuture(ms):

@@ -16,6 +16,7 @@ import (
 	"ayder/engine"
 	"ayder/internal/record"
 	"ayder/netpoll"
+	"ayder/test/testkit"
 )
 
 // store is an engine and its log, where every change is committed at once.
@@ -30,6 +31,7 @@ func newStore(t *testing.T, partitions uint32, topics ...string) *store {
 	f := &store{t: t, env: Env{
 		Engine: engine.New(engine.Config{Shards: 1}), Logger: slog.Default(), StepBytesMax: 1 << 20,
 		Now: clock, Stamp: clock, VisibleBeforeMs: func() uint64 { return clock() + 1 },
+		StateMemory: NewStateMemory(0), Journals: func() bool { return true },
 	}}
 	for _, name := range append(topics, "out") {
 		f.commit(func(s *engine.Shard, b *record.Batch) (any, error) {
@@ -48,7 +50,7 @@ func (f *store) commit(change func(*engine.Shard, *record.Batch) (any, error)) {
 	}
 	f.log.Set(func(l *brokertest.Log) {
 		l.Index++
-		l.Frames = append(l.Frames, bytes.Clone(b.Seal(record.Header{Index: l.Index, Term: 1}, 1)))
+		l.Frames = append(l.Frames, bytes.Clone(b.Seal(record.Header{Index: l.Index, Term: 1, TimeMs: b.TimeMs}, 1)))
 	})
 	if err := s.Apply(b.Frame()); err != nil {
 		f.t.Fatal(err)
@@ -59,6 +61,7 @@ func (f *store) topic(name string) *engine.Topic { return f.env.Engine.Topic([]b
 
 func (f *store) produceTo(topic string, partition int, lines ...string) {
 	p := f.topic(topic).Partition(uint32(partition))
+	p.NoteStamps(engine.ServerStamps)
 	f.commit(func(s *engine.Shard, b *record.Batch) (_ any, err error) {
 		for i := 0; i < len(lines) && err == nil; i++ {
 			_, err = s.Produce(b, p, &record.Record{TimeMs: b.TimeMs, Value: []byte(lines[i])}, engine.ProduceOptions{})
@@ -75,52 +78,99 @@ func timed(from, to int) (lines []string) {
 	return lines
 }
 
-// stepper makes a pipeline's steps by hand, and keeps of them what the engine would.
+// stepper makes a pipeline's steps by hand, and commits them.
 type stepper struct {
 	*Executor
-	t      *testing.T
+	f      *store
 	worker *Worker
-	kept   engine.PipelineProgress
+
+	rows    []string
+	letters []string
+	logged  int // bytes of the journal
 }
 
-// pipeline creates one that reads topics from their beginning.
+// pipeline creates one that reads topics from their beginning. A name with a star is a pattern.
 func (f *store) pipeline(name, what string, topics ...string) *stepper {
-	spec := &engine.PipelineSpec{Name: name, Text: []byte("{" + what + "}"), Into: f.topic("out").Partition(0).Stream()}
+	return f.pipelineOf(&engine.PipelineSpec{Name: name, Text: []byte("{" + what + "}")}, topics...)
+}
+
+func (f *store) pipelineOf(spec *engine.PipelineSpec, topics ...string) *stepper {
+	spec.Into = f.topic("out").Partition(0).Stream()
 	for _, topic := range topics {
-		t := f.topic(topic)
-		in := engine.PipelineInput{Topic: t.ID(), All: true, Start: make([]uint64, t.Partitions())}
+		in := engine.PipelineInput{All: true}
+		if t := f.topic(topic); t != nil {
+			in.Topic, in.Start = t.ID(), make([]uint64, t.Partitions())
+		} else {
+			in.Pattern = &engine.Pattern{Glob: topic, Within: []string{"*"}}
+		}
 		spec.Inputs = append(spec.Inputs, in)
 	}
 	f.commit(func(s *engine.Shard, b *record.Batch) (any, error) {
 		return s.Pipelines().Create(func(int) (*record.Batch, error) { return b, nil }, spec)
 	})
-	executor := NewExecutor(&f.env, f.env.Engine.Pipeline([]byte(name)), engine.PipelineProgress{})
-	return &stepper{Executor: executor, t: f.t, worker: &Worker{readers: [2]Reader{&f.log}}}
+	s := &stepper{f: f, worker: &Worker{readers: [2]Reader{&f.log}}}
+	s.Executor = NewExecutor(&f.env, f.env.Engine.Pipeline([]byte(spec.Name)), engine.PipelineProgress{})
+	return s
 }
 
-// work has r do one piece of work.
-func (s *stepper) work(r *Executor) *Step {
-	step, _, err := r.work(s.worker)
-	if err != nil {
-		s.t.Fatal(err)
+func (s *stepper) progress() engine.PipelineProgress {
+	return s.f.env.Engine.Shard(0).Steps().Progress(s.f.topic("out").Partition(0), s.pipe.ID())
+}
+
+// restart replaces the executor, as a crash does.
+func (s *stepper) restart() {
+	s.Close()
+	s.Executor = NewExecutor(s.env, s.env.Engine.PipelineByID(s.pipe.ID()), s.progress())
+}
+
+func (s *stepper) update(u engine.PipelineUpdate) {
+	s.f.commit(func(shard *engine.Shard, b *record.Batch) (any, error) {
+		open := func(int) (*record.Batch, error) { return b, nil }
+		return shard.Pipelines().Update(open, []byte(s.pipe.Spec().Name), u)
+	})
+}
+
+// once does one piece of work.
+func (s *stepper) once() Result {
+	s.pauseUntil, s.scanAfter = 0, 0
+	r := s.work(s.worker)
+	if step := r.Step; step != nil {
+		s.f.commit(func(shard *engine.Shard, b *record.Batch) (any, error) {
+			return nil, shard.Steps().Add(b, s.f.topic("out").Partition(0), &step.PipelineStep, step.Rows)
+		})
+		for _, row := range step.Rows {
+			s.rows = append(s.rows, string(row.Value))
+		}
+		for _, value := range step.Records {
+			s.logged += len(value)
+		}
 	}
-	return step
+	for i := 0; r.Letters != nil && i < len(r.Letters.Records); i++ {
+		s.letters = append(s.letters, fmt.Sprint(r.Letters.Serial, " ", string(r.Letters.Records[i].Value)))
+	}
+	return r
+}
+
+// run works until there is nothing to do, and returns the last result.
+func (s *stepper) run() Result {
+	for {
+		if r := s.once(); !r.More {
+			return r
+		}
+	}
 }
 
 // drain makes all the steps that can be made now, and returns the number of messages read so far.
 func (s *stepper) drain() uint64 {
-	for {
-		s.pauseUntil = 0
-		step := s.work(s.Executor)
-		if step == nil {
-			counts, _ := s.Counts()
-			return counts.Scanned
-		}
-		s.kept.Journal = append(s.kept.Journal, step.PipelineRead)
-		if step.HasState {
-			s.kept.State, s.kept.Journal = step.State, nil
-		}
-	}
+	s.f.t.Helper()
+	testkit.Must(s.f.t, s.run().Err)
+	return s.counts.Scanned
+}
+
+// state is what an executor would save.
+func (r *Executor) state() string {
+	piece, _ := r.op.Save()(r.appendTimes(nil), math.MaxInt32)
+	return string(piece)
 }
 
 // neverIdle keeps the partitions from becoming idle, however slow the machine is.
@@ -156,73 +206,96 @@ func TestAFastProducerRewindsNothing(t *testing.T) {
 			f.produceTo("l", 0, timed(ms, ms+1)...)
 			s.drain()
 		}
-		if counts, _ := s.Counts(); counts.Late != 1 {
-			t.Errorf("%+v: %d messages are late, so a window has a second row", c, counts.Late)
+		if s.counts.Late != 1 {
+			t.Errorf("%+v: %d messages are late, so a window has a second row", c, s.counts.Late)
 		}
 	}
 }
 
-// Whatever order the steps chose, their state and journal give what the executor remembers.
+// Whatever order the steps chose and however time moved, the journal gives what the executor remembers.
 func TestPipelineStepsReplayToTheSameState(t *testing.T) {
 	f := newStore(t, 3, "l", "r")
-	counts := f.pipeline("counts", `"query":{"source":{"topic":"l"},"window":{"size_ms":10,"ts_field":"ts"},
+	const window = `"ts_field":"ts","idle_timeout_ms":1000`
+	counts := f.pipeline("counts", `"query":{"source":{"topic":"l"},
+		"window":{"type":"hopping","size_ms":30,"advance_ms":10,`+window+`},
 		"aggregate":{"group_by":["pad"],"measures":[{"op":"count"}]}}`, "l")
-	pairs := f.pipeline("pairs", `"join":{"left":{"topic":"l"},"right":{"topic":"r"},
-		"on":{"left_key":"id","right_key":"id"},"window":{"size_ms":5,"ts_field":"ts"}}`, "l", "r")
-	large := fmt.Sprintf(`{"id":0,"ts":9e13,"pad":%q}`, strings.Repeat("x", pipeStateSmall)) // and stays in the state
+	pairs := f.pipeline("pairs", `"join":{"left":{"topic":"l"},"right":{"topic":"r"},"join":{"type":"full"},
+		"on":{"left_key":"id","right_key":"id"},"window":{"size_ms":5,`+window+`}}`, "l", "r")
+	large := fmt.Sprintf(`{"id":0,"ts":9e13,"pad":%q}`, strings.Repeat("x", 1000)) // and stays in the state
 	f.produceTo("l", 0, large)
 	rng, replayed := rand.New(rand.NewPCG(3, 4)), 0
-	steppers := []*stepper{counts, pairs}
-	for round := range 150 {
+	for round := range 100 {
 		for range 1 + rng.IntN(4) {
-			line := fmt.Sprintf(`{"id":%d,"ts":%d}`, rng.IntN(3), 5*round+rng.IntN(40))
+			line := fmt.Sprintf(`{"id":%d,"ts":%d}`, rng.IntN(3), 500*round+rng.IntN(40))
 			f.produceTo([]string{"l", "r"}[rng.IntN(2)], rng.IntN(3), line)
 		}
-		for _, s := range steppers {
-			if round%7 == 0 { // a replay does not know where the operator was replaced
+		for _, s := range []*stepper{counts, pairs} {
+			if round%7 == 0 { // a replay does not know where memory was released
 				s.usedBytes, s.releaseAfter = math.MaxInt32, 0
 			}
 			s.drain()
-			again := NewExecutor(s.env, s.pipe, s.kept)
-			for range s.kept.Journal {
-				s.work(again)
-				replayed++
+			s.age(time.Duration(rng.IntN(3)) * 1100 * time.Millisecond)
+			s.drain()
+			again := NewExecutor(s.env, s.pipe, s.progress())
+			for again.recovery != nil {
+				testkit.Must(t, again.work(s.worker).Err)
 			}
-			if again.op != nil && !bytes.Equal(again.op.AppendState(nil), s.op.AppendState(nil)) {
+			if again.state() != s.state() || again.counts != s.counts {
 				t.Fatalf("round %d: %s replays to another state", round, s.pipe.Spec().Name)
 			}
+			replayed += again.unsavedSteps
 		}
 	}
-	if replayed == 0 {
-		t.Error("every step logged its state")
+	if replayed < 200 || len(counts.rows) < 50 || len(pairs.rows) < 50 {
+		t.Errorf("%d steps were replayed, with %d and %d rows", replayed, len(counts.rows), len(pairs.rows))
 	}
 }
 
-// A window has rows for several batches. They come once, also if the executor changes between them.
+// age makes the executor believe that it has been silent for longer.
+func (s *stepper) age(d time.Duration) {
+	s.startedAt -= int64(d)
+	for i := range s.sources {
+		source := &s.sources[i]
+		source.grewAt -= int64(d)
+		source.wokeAt -= int64(d)
+		for _, c := range source.cursors {
+			c.grewAt -= int64(d)
+		}
+	}
+}
+
+// The state takes several pieces, and a window's rows several batches. The rows come once, wherever the executor
+// changes, and whenever the last node is upgraded.
 func TestPipelineIsTakenUpBetweenPieces(t *testing.T) {
 	const groups = 3000
-	f := newStore(t, 1, "l")
-	f.produceTo("l", 0, append(timed(0, groups), `{"ts":1e6}`)...)
 	text := fmt.Sprintf(`"query":{"source":{"topic":"l"},"window":{"size_ms":100000,"ts_field":"ts"},
 		"aggregate":{"group_by":["id",%q],"measures":[{"op":"count"}]}}`, strings.Repeat("x", 250))
-	pieces := 0
-	rows := func(takenUp bool) (all []string) {
-		s := f.pipeline(fmt.Sprint(takenUp), text, "l")
-		for step := s.work(s.Executor); step != nil; step = s.work(s.Executor) {
-			for _, row := range step.Rows {
-				all = append(all, string(row.Value))
-			}
-			if step.Piece && takenUp {
-				at := []engine.PipelinePosition{{Offset: groups + 1}}
-				s.Executor = NewExecutor(s.env, s.pipe, engine.PipelineProgress{State: step.State, Positions: at})
-				pieces++
+	var want []string
+	for _, c := range []struct{ restartEvery, upgradeAt int }{
+		{1 << 30, 0}, {5, 0}, {4, 0}, {1, 1 << 30}, {5, 3}, {5, 6},
+	} {
+		f := newStore(t, 1, "l")
+		f.env.Memory = 32 << 20 // for small pieces
+		lines := append(timed(0, groups), timed(0, groups)...)
+		for chunk := range slices.Chunk(append(lines, `{"ts":1e6}`), 500) {
+			f.produceTo("l", 0, chunk...)
+		}
+		s, steps := f.pipeline("p", text, "l"), 0
+		f.env.Journals = func() bool { return steps >= c.upgradeAt }
+		for r := s.once(); r.More; r = s.once() {
+			if r.Step != nil {
+				steps++
+				if steps%c.restartEvery == 0 {
+					s.restart()
+				}
 			}
 		}
-		return all
-	}
-	got, want := rows(true), rows(false)
-	if pieces < 2 || !slices.Equal(got, want) || len(slices.Compact(got)) != groups {
-		t.Errorf("%d rows when it is taken up after each of %d pieces, else %d", len(got), pieces, len(want))
+		if want == nil {
+			want = s.rows
+		}
+		if !slices.Equal(s.rows, want) || len(slices.Compact(s.rows)) != groups || s.counts.Scanned != 2*groups+1 {
+			t.Errorf("%+v: %d rows of %d messages in %d steps", c, len(s.rows), s.counts.Scanned, steps)
+		}
 	}
 }
 
@@ -231,11 +304,11 @@ func TestPipelineSourceGrows(t *testing.T) {
 	for range 10 {
 		f := newStore(t, 1, "in")
 		s := f.pipeline("p", `"query":{"source":{"topic":"in"}}`, "in")
-		s.work(s.Executor)
+		s.drain()
 		var reading sync.WaitGroup
 		reading.Go(func() {
 			for len(s.sources[0].cursors) < 100 && !t.Failed() {
-				if _, _, err := s.Executor.work(s.worker); err != nil {
+				if err := s.work(s.worker).Err; err != nil {
 					t.Error(err)
 				}
 			}

@@ -171,13 +171,13 @@ type scanPage struct {
 
 // pageMessage says where a message is in the page's bytes: its key, its value, then any headers.
 type pageMessage struct {
-	offset, timeMs           uint64
+	offset, timeMs, frameMs  uint64
 	key, value, headers, end int
 	hasKey, null             bool
 	absent                   bool // key and value were left out
 }
 
-const pageMessageBytes = 56
+const pageMessageBytes = 64
 
 // reset empties the page. Memory that a few large messages took is given back.
 func (p *scanPage) reset() {
@@ -223,6 +223,7 @@ func (p *scanPage) add(at *extent, sec *record.Section, most, mostBytes int) boo
 			p.record.Headers = nil
 		}
 		p.append(at.next, &p.record)
+		p.messages[len(p.messages)-1].frameMs = sec.FrameMs
 		at.next++
 		if len(p.messages) >= most || len(p.bytes) >= mostBytes {
 			return false

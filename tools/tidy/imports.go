@@ -114,7 +114,7 @@ var arrows = map[string][]string{
 		"internal/health", "internal/congestion", "internal/audit", "query", "query/schema",
 	},
 	"broker/eval": {
-		"broker/problem", "engine", "netpoll", "internal/budget", "internal/headerjson",
+		"broker/problem", "engine", "netpoll", "internal/budget", "internal/headerjson", "internal/codec",
 		"internal/jsonscan", "internal/metrics", "internal/record", "query", "query/schema",
 	},
 	"query":                {"internal/codec", "internal/jsonscan", "internal/strictjson", "internal/textfile"},

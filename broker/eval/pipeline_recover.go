@@ -1,0 +1,351 @@
+package eval
+
+import (
+	"bytes"
+	"errors"
+	"math"
+
+	"ayder/engine"
+	"ayder/internal/codec"
+	"ayder/query"
+)
+
+// recovery is how far an executor has come in making its state again: it loads the last save, or the state in the old
+// format, and replays the steps since then. Messages that are no longer there are left out, and counted as lost.
+type recovery struct {
+	engine.PipelineProgress
+	begun    bool
+	oldSteps int // of Journal, that were replayed
+
+	journal extent
+	page    scanPage
+	i       int  // in page: the next record
+	loading bool // the save has further pieces
+
+	slots    []replaySlot // of the step that is replayed
+	rowsLeft int64        // that it has written, if more were pending
+	letters  bool         // its dead letters are wanted
+}
+
+const adviceToDiscard = `replace the pipeline with "open_windows":"discard"`
+
+var errJournalDamaged = failPipe("its saved state is damaged or incomplete: " + adviceToDiscard)
+
+// recoverSome does a step's worth of the recovery.
+func (r *Executor) recoverSome() error {
+	v := r.recovery
+	err := r.recoverNext()
+	if _, failed := errors.AsType[*Failure](err); failed && r.discards() && v.begun {
+		return r.recoverNothing()
+	}
+	if err != nil || r.op == nil || r.recovery == nil {
+		return err
+	}
+	return r.checkMemory()
+}
+
+// discards reports whether the state in the log is of no further use.
+func (r *Executor) discards() bool {
+	return r.recovery != nil && r.pipe.Spec().Discarded > r.recovery.Summary.Revision
+}
+
+func (r *Executor) recoverNext() error {
+	v := r.recovery
+	switch {
+	case !v.begun:
+		return r.beginRecovery()
+	case v.oldSteps < len(v.Journal):
+		v.oldSteps++
+		return r.replayOldStep(&v.Journal[v.oldSteps-1])
+	case v.Journaled && !r.journaled:
+		r.journaled = true
+		if !v.HasSave {
+			r.op.Upgrade()
+		}
+		return nil
+	case v.i < len(v.page.messages) || v.journal.next < v.journal.end:
+		return r.replayRecords()
+	case v.loading:
+		return errJournalDamaged
+	}
+	return r.endRecovery()
+}
+
+func (r *Executor) beginRecovery() error {
+	v, spec := r.recovery, r.pipe.Spec()
+	if want := max(int64(v.Summary.MemoryBytes), r.WantedBytes); !r.discards() && !r.claim.resize(want) {
+		return &MemoryShortage{want}
+	}
+	if err := r.followTopics(); err != nil {
+		return err
+	}
+	r.counts = query.Counts{Scanned: v.Summary.Scanned, Skipped: v.Summary.Skipped, Late: v.Summary.Late}
+	r.savedRevision = v.Summary.Revision
+	v.begun, v.loading = true, v.HasSave
+	v.journal = extent{stream: r.pipe.Journal(), next: v.JournalFirst, end: v.JournalNext}
+	v.rowsLeft = math.MaxInt64
+	switch {
+	case v.Journaled && r.discards(): // it may be what does not fit
+		return r.recoverNothing()
+	case v.HasSave:
+		return nil
+	}
+	d, err := r.compile(0, firstText(spec))
+	if err != nil {
+		return err
+	}
+	r.use(d)
+	if len(v.State) > 0 {
+		if err := r.op.Restore(v.State); err != nil {
+			return failPipe("its state cannot be restored: %v; %s", err, adviceToDiscard)
+		}
+	}
+	r.oldStateBytes, v.State = len(v.State), nil
+	return nil
+}
+
+func firstText(spec *engine.PipelineSpec) []byte {
+	if spec.Revision > 0 {
+		return spec.FirstText
+	}
+	return spec.Text
+}
+
+// recoverNothing ends the recovery of a pipeline whose new definition discards the open windows.
+func (r *Executor) recoverNothing() error {
+	latestMs := r.latest()
+	if r.recovery.Journaled {
+		latestMs = r.recovery.Summary.LatestMs
+	}
+	r.recovery, r.lostInReplay = nil, 0
+	return r.discard(latestMs)
+}
+
+func (r *Executor) endRecovery() error {
+	v := r.recovery
+	if c, ok := r.op.(query.Counted); ok && !v.Journaled {
+		r.counts = c.Counts()
+	}
+	// Without the lost messages, windows may still be open whose rows were written.
+	for i := 0; r.lostInReplay > 0 && v.Journaled && r.windows != nil && i < len(r.pipe.Spec().Inputs); i++ {
+		if ms := v.Summary.LatestMs[i]; ms > r.latest()[i] {
+			v.rowsLeft = math.MaxInt64
+			if err := r.replayAdvance(i, ms); err != nil {
+				return err
+			}
+		}
+	}
+	r.mustSave = r.lostInReplay > 0
+	r.recovery = nil
+	r.dropPages()
+	return nil
+}
+
+// replayRecords goes on with the journal.
+func (r *Executor) replayRecords() error {
+	v := r.recovery
+	if v.i == len(v.page.messages) {
+		v.page.reset()
+		v.i = 0
+		first := v.journal.next
+		missing := func() error { return errJournalDamaged }
+		if err := v.page.fill(r.reader, &v.journal, scanPageMessages, scanPageBytes, missing); err != nil {
+			return err
+		}
+		if v.journal.next-first != uint64(len(v.page.messages)) { // a repair has left a gap
+			return errJournalDamaged
+		}
+	}
+	for ; v.i < len(v.page.messages) && r.taken < pipeStepMessages && r.takenBytes < pipeStepBytes; v.i++ {
+		var m query.Message
+		v.page.get(v.i, &m)
+		if err := r.replayRecord(m.Value, m.Offset); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *Executor) replayRecord(value []byte, offset uint64) error {
+	v, d := r.recovery, codec.NewReader(value)
+	switch kind := d.Uint8(); {
+	case v.loading && kind == recordSave && offset == v.JournalFirst:
+		return r.loadHead(&d)
+	case v.loading && kind == recordPiece && r.op != nil:
+		return r.load(d.Rest())
+	case !v.loading && kind == recordStep:
+		return r.replayStep(&d, offset == v.JournalNext-1)
+	case !v.loading && (kind == recordSave || kind == recordPiece): // of a save that was interrupted
+		return nil
+	}
+	return errJournalDamaged
+}
+
+func (r *Executor) loadHead(d *codec.Reader) error {
+	revision, text := uint32(d.Uvarint()), firstText(r.pipe.Spec())
+	if revision > 0 {
+		text = bytes.Clone(d.Prefixed())
+	}
+	r.readTimes(d)
+	if d.Failed() {
+		return errJournalDamaged
+	}
+	compiled, err := r.compile(revision, text)
+	if err != nil {
+		return err
+	}
+	r.use(compiled)
+	return r.load(d.Rest())
+}
+
+func (r *Executor) load(piece []byte) error {
+	last, err := r.op.Load(piece)
+	if err != nil {
+		return failPipe("its state cannot be restored: %v; %s", err, adviceToDiscard)
+	}
+	r.recovery.loading = !last
+	return nil
+}
+
+// replayMessages gives the query the next messages of a slot.
+func (r *Executor) replayMessages(a journalAction, slot *replaySlot, count uint64) error {
+	for end := slot.next + count; slot.next < end; slot.next++ {
+		there, err := r.seek(slot.cursor, slot.next)
+		if there {
+			err = r.replayMessage(slot.cursor, a)
+		} else {
+			r.lostInReplay++
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *Executor) replayMessage(c *pipeCursor, a journalAction) error {
+	if err := r.dropPending(); err != nil {
+		return err
+	}
+	r.taken++
+	if _, _, err := r.push(c, a); err != nil {
+		return failPipe("replaying the message at %s: %v; %s", c.describe(r.message.Offset), err, adviceToDiscard)
+	}
+	return nil
+}
+
+func (r *Executor) replayAdvance(source int, ms int64) error {
+	if err := r.dropPending(); err != nil {
+		return err
+	}
+	return r.advance(source, ms)
+}
+
+// dropPending finishes closing windows before the next action. A step has always done that, but a replay that lacks
+// messages counts other rows.
+func (r *Executor) dropPending() error {
+	if r.pending() {
+		r.recovery.rowsLeft = math.MaxInt64
+	}
+	return r.flushReplayed()
+}
+
+func (r *Executor) flushReplayed() error {
+	if !r.pending() {
+		return nil
+	}
+	if err := r.flusher.Flush(r.emit); err != nil {
+		return failPipe("%v", err)
+	}
+	return nil
+}
+
+// seek makes the message at an offset the one at hand, and reports whether it is still there. It reads ahead, because
+// a step may have taken a single message.
+func (r *Executor) seek(c *pipeCursor, offset uint64) (there bool, err error) {
+	for c != nil {
+		s := &r.sources[c.source]
+		for c.i < len(c.page.messages) && c.head().offset < offset {
+			c.i++
+		}
+		if c.i < len(c.page.messages) {
+			if c.head().offset > offset {
+				return false, nil
+			}
+			return s.get(&c.mergeCursor, c.i, &r.message)
+		}
+		if len(c.page.messages) == 0 && c.next == c.read { // nothing was replayed of it yet
+			c.next = offset
+		}
+		if c.next = max(c.next, offset); c.next >= c.end {
+			break
+		}
+		c.page.reset()
+		c.i = 0
+		s.sizePages(r, len(s.cursors))
+		c.page.large = s.large
+		if err := r.fill(&c.page, c.extent, s.most, s.bytes); err != nil || len(c.page.messages) == 0 {
+			return false, err
+		}
+	}
+	return false, nil
+}
+
+// replayOldStep replays a step of the old format, which has only its pages. Its order is fixed: by the messages'
+// timestamps, and for a join, the side that is behind first.
+func (r *Executor) replayOldStep(step *engine.PipelineRead) error {
+	r.schemas = step.Schemas
+	var ends []uint64
+	var cursors []*pipeCursor
+	for _, page := range step.Pages {
+		r.lostInReplay += page.To - page.From
+		if c := r.sources[page.Source].find(0, page.Partition); c != nil {
+			cursors, ends = append(cursors, c), append(ends, c.end)
+			c.next, c.end = page.From, page.To
+			c.saved = min(c.saved, page.From)
+		}
+	}
+	if err := r.queue(cursors); err != nil {
+		return err
+	}
+	for c := r.pickOld(); c != nil; c = r.pickOld() {
+		if err := r.replayOldMessage(c); err != nil {
+			return err
+		}
+	}
+	for i, c := range cursors {
+		c.mergeCursor = mergeCursor{extent: c.extent}
+		c.next, c.end = c.read, ends[i]
+	}
+	r.unsavedSteps++
+	return nil
+}
+
+func (r *Executor) pickOld() *pipeCursor {
+	first := 0
+	if r.paced != nil {
+		first, _ = r.paced.Order()
+	}
+	for _, source := range [...]int{first, 1 - first} {
+		if h := r.sources[source].heap; len(h) > 0 {
+			return h[0].of
+		}
+	}
+	return nil
+}
+
+func (r *Executor) replayOldMessage(c *pipeCursor) error {
+	s := &r.sources[c.source]
+	there, err := s.get(&c.mergeCursor, c.i, &r.message)
+	if there {
+		r.lostInReplay--
+		err = r.replayMessage(c, actionRead)
+	}
+	if err != nil {
+		return err
+	}
+	c.i++
+	more, err := r.place(c)
+	s.heap.moved(c.rank(), more)
+	return err
+}

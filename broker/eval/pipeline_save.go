@@ -1,0 +1,143 @@
+package eval
+
+import (
+	"encoding/binary"
+	"time"
+
+	"ayder/engine"
+	"ayder/netpoll"
+)
+
+// saver knows what a restart would have to replay, and so when to save the state.
+type saver struct {
+	unsavedSteps, unsavedBytes int
+	lostInReplay               uint64 // counted with the next save: until then, each restart finds them again
+	savedRevision              uint32
+	oldStateBytes              int // in the last step of the old format
+
+	mustSave bool  // before anything more is read
+	saveAt   int64 // the latest time for the next save; 0: none
+	forcedAt int64 // when a save was last due by saveAt
+	saving   *save // nil: none is in progress
+}
+
+// save is one that is being written.
+type save struct {
+	first uint64 // its offset in the journal
+	head  []byte // nil once it is written
+	next  func(dst []byte, bytes int) (piece []byte, last bool)
+}
+
+// stateBytes is about what a save would write.
+func (r *Executor) stateBytes() int {
+	n := r.op.StateBytes() + pipeSaveHeadBytes
+	if r.revision > 0 {
+		n += len(r.text)
+	}
+	return n
+}
+
+// saveDue reports whether the journal has grown as long as the state is large.
+func (r *Executor) saveDue() bool {
+	if r.saveAt != 0 && netpoll.Now() < r.saveAt {
+		r.retry(r.saveAt)
+	} else if r.saveAt != 0 {
+		r.mustSave, r.forcedAt = true, netpoll.Now()
+	}
+	return r.mustSave || r.unsavedBytes >= r.stateBytes() || r.unsavedSteps >= pipeJournalSteps
+}
+
+// saveSoon is for a journal that needs deleted messages. The log keeps those for it if kept is true, and then there is
+// little hurry. Retention deletes all the time, so a large state is saved for this reason only now and then.
+func (r *Executor) saveSoon(kept bool) {
+	if !r.journaled {
+		return
+	}
+	at, size := netpoll.Now(), r.stateBytes()
+	if r.forcedAt != 0 && size > pipeStateSmall {
+		pause := pipeKeptSaveEvery
+		if !kept {
+			pause = min(pause, time.Duration(size)*pipeLostSavePause)
+		}
+		at = r.forcedAt + int64(pause)
+	}
+	if r.saveAt == 0 || at < r.saveAt {
+		r.saveAt = at
+	}
+}
+
+func (r *Executor) newSave() *save {
+	head := binary.AppendUvarint([]byte{recordSave}, uint64(r.revision))
+	if r.revision > 0 {
+		head = append(binary.AppendUvarint(head, uint64(len(r.text))), r.text...)
+	}
+	return &save{first: r.journalNext, head: r.appendTimes(head), next: r.op.Save()}
+}
+
+// pieceBytes is how much of the state a step holds. Its commit delays the writes behind it.
+func (r *Executor) pieceBytes() int {
+	return min(pipePieceBytesMax, r.env.Memory.Share(8*pipePieceBytesMax), r.frameBytes()/4)
+}
+
+// addJournal adds what a replay needs to s: what the step did, or a piece of the state. A small state that is due goes
+// into the same step, unless a replay may have to make the step's dead letters again.
+func (r *Executor) addJournal(s *Step) {
+	switch {
+	case r.saving != nil:
+		r.addPiece(s)
+	case !r.pending() && r.letters == nil && r.stateBytes() <= r.pieceBytes() && r.saveDue():
+		for r.saving = r.newSave(); r.saving != nil; {
+			r.addPiece(s)
+		}
+	default:
+		r.addRecord(s, r.stepRecord())
+		r.unsavedSteps++
+	}
+	s.Journaled = true
+	s.Summary = engine.PipelineSummary{
+		Scanned: r.counts.Scanned, Skipped: r.counts.Skipped, Late: r.counts.Late,
+		StateBytes: uint64(r.op.StateBytes()), MemoryBytes: uint64(r.memoryBytes()),
+		LatestMs: r.latest(), Revision: r.savedRevision,
+	}
+}
+
+func (r *Executor) addPiece(s *Step) {
+	value := r.saving.head
+	r.saving.head = nil
+	if value == nil {
+		value = []byte{recordPiece}
+	}
+	value, last := r.saving.next(value, r.pieceBytes())
+	r.addRecord(s, value)
+	if last {
+		s.Saved, s.SavedFrom = true, r.saving.first
+		r.noteSaved(s)
+	}
+}
+
+func (r *Executor) addRecord(s *Step, value []byte) {
+	s.Records = append(s.Records, value)
+	r.journalNext++
+}
+
+// addOldState puts the whole state into a step of the old format, so that no node has to replay it.
+func (r *Executor) addOldState(s *Step) error {
+	s.HasState, s.State = true, r.op.AppendState(nil)
+	if len(s.State) > engine.PipelineStateMax {
+		return failPipe("state too large: %d bytes, the limit is %d", len(s.State), engine.PipelineStateMax)
+	}
+	r.noteSaved(s)
+	r.oldStateBytes = len(s.State)
+	return nil
+}
+
+// noteSaved notes that no step up to s will be replayed.
+func (r *Executor) noteSaved(s *Step) {
+	s.Lost += r.lostInReplay
+	r.saver = saver{savedRevision: r.revision, forcedAt: r.forcedAt}
+	for i := range r.sources {
+		for _, c := range r.sources[i].cursors {
+			c.saved = c.read
+		}
+	}
+}

@@ -1,0 +1,315 @@
+package eval
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+
+	"ayder/engine"
+	"ayder/internal/record"
+	"ayder/netpoll"
+	"ayder/query"
+)
+
+// Step is a step that is ready to be written.
+type Step struct {
+	engine.PipelineStep
+	Rows  []record.Record
+	Size  int  // in a batch, at most, without the sections' headers
+	Piece bool // in the old format: it has only some of the rows that one message made
+}
+
+// draft is the step that is being made.
+type draft struct {
+	arena        []byte // of the rows
+	rows         []pipeRow
+	rowBytesLeft int // bytes of rows that one message may still make
+	rowsMax      int // bytes of rows and dead letters at which the step is full
+
+	letters      []record.Record
+	lettersBytes int
+
+	taken, takenBytes int // of messages
+	entry             journalEntry
+}
+
+// pipeRow is a row in the arena: its key, then its value.
+type pipeRow struct {
+	key, value, end int
+	timeMs          uint64
+	hasKey          bool
+}
+
+// begin starts a step.
+func (r *Executor) begin() {
+	if cap(r.arena) > pipeArenaKept {
+		r.arena = nil
+	}
+	r.draft = draft{
+		arena: r.arena[:0], rows: r.rows[:0], rowsMax: min(pipeRowsBytes, r.frameBytes()/8),
+		entry: journalEntry{actions: r.entry.actions[:0]},
+	}
+	for i := range r.sources {
+		r.sources[i].held, r.sources[i].freeMs = false, math.MinInt64
+	}
+}
+
+// frameBytes is the space that a batch has for rows and state.
+func (r *Executor) frameBytes() int {
+	return r.env.StepBytesMax - engine.PipelinePagesMax*pipePageEncoded
+}
+
+// next makes a step, or returns nil if there is nothing to do now.
+func (r *Executor) next() (*Step, error) {
+	if r.saving != nil || r.pending() {
+		return r.finish()
+	}
+	if netpoll.Now() < r.pauseUntil {
+		r.resting = true
+		return nil, nil
+	}
+	if err := cmp.Or(r.scan(), r.follow()); err != nil {
+		return nil, err
+	}
+	if why := r.mustLeave(); why != nil && !(r.journaled && (r.unsavedSteps > 0 || r.mustSave)) {
+		return nil, why
+	} else if why != nil { // its input may be deleted before it comes back
+		r.mustSave = true
+	}
+	if r.journaled && r.saveDue() {
+		r.saving = r.newSave()
+	} else if err := r.read(); err != nil {
+		return nil, err
+	}
+	return r.finish()
+}
+
+// mustLeave returns why the pipeline cannot stay in memory, or nil.
+func (r *Executor) mustLeave() error {
+	if r.pipe.Spec().Paused {
+		return ErrPaused
+	}
+	if !r.fits() {
+		r.op.Shrink()
+		r.dropPages()
+	}
+	return r.checkMemory()
+}
+
+// read takes messages and moves time, until the step is full or neither is possible.
+func (r *Executor) read() error {
+	r.schemas = uint32(len(r.env.Engine.Schemas()))
+	r.waitsFor = timeWait{}
+	if err := r.queueUnread(); err != nil {
+		return err
+	}
+	for r.canTakeMore() {
+		if c := r.pick(); c != nil {
+			if err := r.take(c); err != nil {
+				return err
+			}
+		} else if moved, err := r.moveTime(); err != nil || !moved {
+			if !r.journaled && r.taken > 0 && r.oldStateBytes > pipeStateSmall {
+				r.pauseUntil = netpoll.Now() + int64(r.oldStateBytes)*int64(pipeOldStatePause)
+			}
+			return err
+		}
+	}
+	return nil
+}
+
+// canTakeMore reports whether the step may go on. One that holds a large state takes more, to be worth it.
+func (r *Executor) canTakeMore() bool {
+	n := 1
+	if !r.journaled {
+		n += r.oldStateBytes / pipeStatePerStep
+	}
+	return r.entry.count < n*pipeStepMessages && r.takenBytes < n*pipeStepBytes && len(r.rows) < pipeStepRows &&
+		!r.full() && r.fits()
+}
+
+// full reports whether the step has all the rows that it may have.
+func (r *Executor) full() bool {
+	if r.recovery != nil {
+		return r.recovery.rowsLeft <= 0
+	}
+	return len(r.arena)+len(r.rows)*record.RecordHeaderBytes+r.lettersBytes >= r.rowsMax
+}
+
+// pending reports whether closed windows have rows that are in no step yet.
+func (r *Executor) pending() bool { return r.flusher != nil && r.flusher.Pending() }
+
+// take feeds the query the message of c, which is at the top of its heap, and advances.
+func (r *Executor) take(c *pipeCursor) error {
+	s, offset := &r.sources[c.source], c.head().offset
+	there, err := s.get(&c.mergeCursor, c.i, &r.message)
+	if there {
+		err = r.feed(c, offset)
+	}
+	if err != nil {
+		return err
+	}
+	r.noteTaken(c)
+	r.readTo(c, offset+1)
+	c.i++
+	more, err := r.place(c)
+	s.heap.moved(c.rank(), more)
+	if !more {
+		r.noteDrained(c)
+	}
+	return err
+}
+
+// feed decides what to do with the message at hand, and does and counts it.
+func (r *Executor) feed(c *pipeCursor, offset uint64) error {
+	id, action := MessageID{c.source, c.topic, c.stream.Partition, offset}, actionRead
+	switch {
+	case slices.Contains(r.Skip, id):
+		action = actionSkip
+	case c.stray:
+		action = actionStray
+	default:
+		r.rewind(c)
+	}
+	r.entry.message(action, c, offset)
+	late, skipped, err := r.push(c, action)
+	if err != nil {
+		return &Failure{fmt.Sprintf("message at %s: %v", c.describe(offset), err), new(id)}
+	}
+	c.taken++
+	r.taken++
+	r.counts.Scanned++
+	if late {
+		r.counts.Late++
+	} else if skipped {
+		r.counts.Skipped++
+	}
+	return nil
+}
+
+// push gives the query the message at hand, in a step or its replay.
+func (r *Executor) push(c *pipeCursor, action journalAction) (late, skipped bool, err error) {
+	m := &r.message
+	r.takenBytes += len(m.Key) + len(m.Value)
+	r.unsavedBytes += len(m.Key) + len(m.Value)
+	r.rowBytesLeft = pipeMessageRows
+	switch action {
+	case actionSkip:
+		r.addLetter(c, "it was skipped, because it had failed the pipeline")
+		return false, true, nil
+	case actionStray:
+		err = r.windows.PushStray(int(c.source), m, r.emit)
+	default:
+		err = r.op.Push(int(c.source), m, r.emit)
+	}
+	if err == nil && r.rowBytesLeft < 0 {
+		err = fmt.Errorf("it produces more than %d bytes of rows", pipeMessageRows)
+	}
+	late, why := r.op.Dropped()
+	if late {
+		r.addLetter(c, "late")
+	} else if why != nil && r.wantsLetters() {
+		r.addLetter(c, why.Error())
+	}
+	return late, why != nil, err
+}
+
+// emit takes a row.
+func (r *Executor) emit(row query.Row) {
+	if r.recovery != nil { // it was written before
+		r.recovery.rowsLeft--
+		return
+	}
+	r.rowBytesLeft -= len(row.Key) + len(row.JSON) + record.RecordHeaderBytes
+	if r.rowBytesLeft < 0 {
+		return
+	}
+	at := pipeRow{key: len(r.arena), timeMs: row.TimeMs}
+	if at.hasKey = row.Key != nil && len(row.Key) <= record.KeyBytesMax; at.hasKey {
+		r.arena = append(r.arena, row.Key...)
+	}
+	at.value = len(r.arena)
+	r.arena = append(r.arena, row.JSON...)
+	at.end = len(r.arena)
+	r.rows = append(r.rows, at)
+}
+
+// flush adds pending rows. A step in the old format repeats the state, so it takes as many as fit beside that.
+func (r *Executor) flush() error {
+	if !r.journaled {
+		space := r.frameBytes() - min(len(r.op.AppendState(nil)), engine.PipelineStateMax)
+		r.rowsMax = max(1, space-space/8) // the last row goes beyond it
+	}
+	r.rowBytesLeft = math.MaxInt
+	if err := r.flusher.Flush(r.emit); err != nil {
+		return failPipe("%v", err)
+	}
+	return nil
+}
+
+// finish makes the step of what was done.
+func (r *Executor) finish() (s *Step, err error) {
+	s = &Step{}
+	s.Pipeline, s.Number = r.pipe.ID(), r.steps
+	s.Schemas = r.schemas
+	s.Pages, s.Lost = r.takePages()
+	switch {
+	case r.pending():
+		if err := r.flush(); err != nil {
+			return nil, err
+		}
+		s.Piece = !r.journaled && (r.pending() || len(s.Pages) == 0)
+	case len(s.Pages) == 0 && r.entry.count == 0 && r.saving == nil:
+		return nil, nil
+	}
+	if r.journaled {
+		r.addJournal(s)
+	} else if err := r.addOldState(s); err != nil {
+		return nil, err
+	}
+	r.steps++
+	r.lost += s.Lost
+	r.usedBytes += len(r.arena)
+	r.addRows(s)
+	return s, nil
+}
+
+// takePages lists what was read since the last step, and counts the messages in it that were no longer there.
+func (r *Executor) takePages() (pages []engine.PipelinePage, lost uint64) {
+	if len(r.touched) > engine.PipelinePagesMax { // those that have only lost messages can wait for the next step
+		slices.SortFunc(r.touched, func(a, b *pipeCursor) int { return cmp.Compare(b.taken, a.taken) })
+	}
+	n := min(len(r.touched), engine.PipelinePagesMax)
+	for _, c := range r.touched[:n] {
+		pages = append(pages, engine.PipelinePage{
+			Source: c.source, Topic: c.topic, Partition: c.stream.Partition, From: c.from, To: c.read,
+		})
+		lost += c.read - c.from - c.taken
+		c.from, c.taken = c.read, 0
+		c.slot = 0
+	}
+	r.touched = slices.Delete(r.touched, 0, n)
+	slices.SortFunc(pages, func(a, b engine.PipelinePage) int {
+		return cmp.Or(
+			cmp.Compare(a.Source, b.Source), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	return pages, lost
+}
+
+// addRows copies the rows, because the arena is used again while they are written.
+func (r *Executor) addRows(s *Step) {
+	arena := bytes.Clone(r.arena)
+	s.Rows = make([]record.Record, len(r.rows))
+	for i, row := range r.rows {
+		s.Rows[i] = record.Record{
+			TimeMs: row.timeMs, HasKey: row.hasKey, Key: arena[row.key:row.value:row.value],
+			Value: arena[row.value:row.end:row.end],
+		}
+	}
+	s.Size = len(arena) + len(s.Rows)*record.RecordHeaderBytes + len(s.State) + len(s.Pages)*pipePageEncoded
+	for _, value := range s.Records {
+		s.Size += len(value) + record.RecordHeaderBytes
+	}
+}

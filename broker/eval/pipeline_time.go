@@ -1,0 +1,313 @@
+package eval
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"ayder/engine"
+	"ayder/netpoll"
+)
+
+// sourceTime is what a pipeline has learned of the clocks behind a source. It is saved in the journal.
+//
+// A message is punctual unless its event time is ahead of its arrival in the log. While punctual messages keep coming,
+// one that is ahead has a wrong clock, and must not make the others late. But a program may also write times ahead on
+// purpose, to close its last window or in a simulation. So they are believed once the punctual ones have stopped.
+type sourceTime struct {
+	stamps engine.Stamps // of the messages so far
+
+	punctual                    uint64 // messages, since one that was ahead was last believed
+	punctualSinceMs, punctualMs int64  // when the first and the last of them arrived
+	ahead                       uint64 // messages that were not believed, since the last punctual one
+	firstAheadMs, lastAheadMs   int64  // their times
+}
+
+// oddStamps is a bit beside those of engine.Stamps: a message's timestamp is far from its frame's time.
+const oddStamps engine.Stamps = 1 << 7
+
+// hasOwnTimes reports whether the server's clock says nothing about the times of a source. Its partitions know that
+// exactly, but only of the messages that this process has written. Others are judged by their frames.
+func (s *pipeSource) hasOwnTimes() bool {
+	return s.clock != nil || s.stamps&engine.OwnStamps != 0 || s.stamps == oddStamps
+}
+
+// arrivalMs is when c's message came into the log. The log's time may have a lead, so it is at most the clock's.
+func (r *Executor) arrivalMs(c *pipeCursor) int64 {
+	if ms := c.head().frameMs; ms != 0 {
+		return int64(min(ms, r.clockMs))
+	}
+	return int64(r.clockMs)
+}
+
+// aheadMs is how far the time of c's message is ahead of its arrival. The server's own stamps never are.
+func (r *Executor) aheadMs(s *pipeSource, c *pipeCursor) int64 {
+	if ms := c.times[c.i]; ms != noTime && r.journaled && s.hasOwnTimes() {
+		return ms - r.arrivalMs(c)
+	}
+	return math.MinInt64
+}
+
+// aheadSlackMs is by how much a message may be ahead and still be punctual.
+func (r *Executor) aheadSlackMs() int64 { return min(r.windows.LatenessMs(), punctualSlackMs) }
+
+// distrusts reports whether c's message is ahead, and must not move the watermark.
+func (r *Executor) distrusts(s *pipeSource, c *pipeCursor) bool {
+	ahead := r.aheadMs(s, c)
+	return r.isTooFarAhead(ahead) ||
+		(ahead > r.aheadSlackMs() && s.punctual >= strayRun && r.arrivalMs(c) < r.trustAtMs(s))
+}
+
+func (r *Executor) isTooFarAhead(aheadMs int64) bool {
+	return r.times.MaxAheadMs != nil && aheadMs > *r.times.MaxAheadMs
+}
+
+// trustAtMs is when times ahead will be believed, unless a punctual message comes first. The longer and the more the
+// punctual ones were, the later that is. The silence counts only while this executor could have heard them.
+func (r *Executor) trustAtMs(s *pipeSource) int64 {
+	if s.ahead >= min(trustFactor*s.punctual, trustAheadMax) {
+		return math.MinInt64
+	}
+	pause := max(trustFactor*(s.punctualMs-s.punctualSinceMs), trustPauseMsMin)
+	if s.ahead >= strayRun {
+		pause = min(pause, trustRunPauseMs)
+	}
+	return s.punctualMs + pause
+}
+
+// noteTime learns from the message of c that was taken.
+func (r *Executor) noteTime(s *pipeSource, c *pipeCursor) {
+	r.noteStamp(s, c.head())
+	ahead := r.aheadMs(s, c)
+	ms := c.times[c.i]
+	switch {
+	case ahead == math.MinInt64, r.isTooFarAhead(ahead):
+	case ahead <= r.aheadSlackMs():
+		s.punctualMs = max(s.punctualMs, r.arrivalMs(c))
+		if s.punctual == 0 {
+			s.punctualSinceMs = s.punctualMs
+		}
+		s.punctual++
+		s.ahead = 0
+	case s.punctual < strayRun:
+	case !c.stray:
+		s.sourceTime = sourceTime{stamps: s.stamps}
+	default:
+		s.ahead++
+		if s.ahead == 1 {
+			s.firstAheadMs, s.lastAheadMs = noTime, noTime
+		}
+		if !r.inFuture(ms) { // those are believed only in a run: see trustsFutureTime
+			s.lastAheadMs = ms
+			if s.firstAheadMs == noTime {
+				s.firstAheadMs = ms
+			}
+		}
+	}
+}
+
+func (r *Executor) noteStamp(s *pipeSource, m *pageMessage) {
+	age := int64(m.frameMs - m.timeMs)
+	lead := int64(r.logMs) - int64(r.clockMs)
+	if m.frameMs != 0 && (age < 0 || (age > stampAgeMsMax && max(age-lead, lead-age) > stampAgeMsMax)) {
+		s.stamps |= oddStamps
+	}
+}
+
+// moveTime advances a source that has nothing to read, if its time can move without messages and something waits for
+// that. Otherwise it notes what the pipeline waits for, and when to look again.
+func (r *Executor) moveTime() (moved bool, err error) {
+	if r.windows == nil {
+		return false, nil
+	}
+	latest := r.latest()
+	for i := range r.pipe.Spec().Inputs {
+		s := &r.sources[i]
+		if len(s.heap) > 0 {
+			continue
+		}
+		needMs, blocks, needed := r.timeNeeded(i, latest)
+		if !needed {
+			continue
+		}
+		ms, waitMs := latest[i], int64(math.MaxInt64)
+		if r.journaled && (ms < needMs || ms == noTime) {
+			ms, waitMs = r.timeWithoutMessages(s, needMs)
+		}
+		if r.journaled && ms >= needMs && ms != noTime {
+			r.entry.time(actionAdvance, i, ms)
+			return true, r.advance(i, ms)
+		}
+		if waitMs != math.MaxInt64 {
+			wait := time.Duration(min(waitMs, pipeClockCheckMsMax)) * time.Millisecond
+			r.retry(netpoll.Now() + int64(max(wait, pipeClockCheckMin)))
+		}
+		if r.waitsFor.kind != waitOtherSide {
+			r.waitsFor = r.describeWait(s, needMs, blocks, waitMs != math.MaxInt64)
+		}
+	}
+	return false, nil
+}
+
+func (r *Executor) advance(source int, ms int64) error {
+	r.rowBytesLeft = math.MaxInt
+	if err := r.windows.Advance(source, ms, r.emit); err != nil {
+		return failPipe("%v", err)
+	}
+	r.sources[source].freeMs = math.MinInt64
+	return nil
+}
+
+// timeNeeded returns the time that a source must reach for the next row, or for the other side of a join to be read,
+// which it then blocks.
+func (r *Executor) timeNeeded(source int, latest [engine.PipelineInputsMax]int64) (ms int64, blocks, needed bool) {
+	ms, needed = r.windows.NextDue(source)
+	if r.paced == nil {
+		return ms, false, needed
+	}
+	other := 1 - source
+	if latest[source] >= ms && latest[other] < ms {
+		needed = false
+	}
+	if behind, both := r.paced.Order(); behind != source || both || len(r.sources[other].heap) == 0 {
+		return ms, false, needed
+	}
+	if free := latest[other] - r.windows.Reach(0); !needed || free < ms {
+		ms = free
+	}
+	return ms, true, true
+}
+
+// timeWithoutMessages returns the time that a source with nothing to read may have now, or noTime, and how long it will
+// take to reach needMs, or the greatest int64 if only a message can get it there.
+func (r *Executor) timeWithoutMessages(s *pipeSource, needMs int64) (ms, waitMs int64) {
+	ms, waitMs = noTime, math.MaxInt64
+	for _, by := range [...]func(*pipeSource, int64) (int64, int64){r.timeByClock, r.timeWhenIdle, r.timeAhead} {
+		at, wait := by(s, needMs)
+		ms, waitMs = max(ms, at), min(waitMs, wait)
+	}
+	return ms, waitMs
+}
+
+// timeByClock is for a source whose messages the server stamps: none can come that is older than its clock.
+func (r *Executor) timeByClock(s *pipeSource, needMs int64) (ms, waitMs int64) {
+	if s.hasOwnTimes() {
+		return noTime, math.MaxInt64
+	}
+	// If all its messages are from before a restart, producers with their own times may still be reconnecting.
+	runMs := (netpoll.Now() - r.startedAt) / 1e6
+	if s.written && s.stamps == 0 && runMs < unknownStampsWaitMs {
+		return noTime, unknownStampsWaitMs - runMs
+	}
+	ms = min(int64(r.visibleBeforeMs)-1, int64(r.clockMs)-clockGraceMs)
+	return ms, needMs - ms
+}
+
+// timeWhenIdle lets the time of a silent source run on from its last message. Going straight to the clock would make
+// the rest of a history late whose import has paused. A silent side of a join also follows the other one.
+func (r *Executor) timeWhenIdle(s *pipeSource, needMs int64) (ms, waitMs int64) {
+	timeoutMs := r.times.IdleTimeoutMs
+	if timeoutMs == nil {
+		return noTime, math.MaxInt64
+	}
+	silentMs := (netpoll.Now() - max(s.grewAt, r.startedAt)) / 1e6
+	if silentMs < *timeoutMs {
+		return noTime, *timeoutMs - silentMs
+	}
+	latest := r.latest()
+	if !s.idle {
+		s.idle, s.idleFromMs = true, latest[s.index]
+	}
+	ms, waitMs = noTime, math.MaxInt64
+	if s.idleFromMs != noTime {
+		ms = min(s.idleFromMs+silentMs, max(s.idleFromMs, int64(r.clockMs)))
+		waitMs = needMs - ms
+	}
+	if r.paced != nil {
+		ms = max(ms, latest[1-s.index])
+	}
+	return ms, waitMs
+}
+
+// timeAhead is for times that were ahead and have not been contradicted. They come true with the clock, or are believed
+// when the punctual messages have stopped.
+func (r *Executor) timeAhead(s *pipeSource, needMs int64) (ms, waitMs int64) {
+	if s.ahead == 0 || s.lastAheadMs == noTime || s.lastAheadMs < needMs {
+		return noTime, math.MaxInt64
+	}
+	clockMs := int64(r.clockMs)
+	// The punctual ones could not come while the server was down.
+	trustMs := max(r.trustAtMs(s), clockMs-(netpoll.Now()-r.startedAt)/1e6+trustPauseMsMin)
+	switch {
+	case clockMs >= trustMs:
+		return s.lastAheadMs, 0
+	case clockMs >= s.firstAheadMs:
+		return min(clockMs, s.lastAheadMs), min(trustMs, needMs) - clockMs
+	}
+	return noTime, min(trustMs, s.firstAheadMs) - clockMs
+}
+
+// watermark returns nil if there is none yet.
+func (r *Executor) watermark() *int64 {
+	latest := r.latest()
+	ms := latest[0]
+	if r.paced != nil {
+		ms = min(ms, latest[1])
+	}
+	if ms == noTime {
+		return nil
+	}
+	return new(ms - r.windows.LatenessMs())
+}
+
+// timeWait is what a pipeline waits for before it reads on or gives its next row.
+type timeWait struct {
+	kind  waitKind
+	input string
+	ms    int64
+}
+
+type waitKind uint8
+
+const (
+	waitNothing waitKind = iota
+	waitPartitions
+	waitTime
+	waitMessage
+	waitOtherSide
+)
+
+func (r *Executor) describeWait(s *pipeSource, needMs int64, blocks, timeMoves bool) timeWait {
+	w := timeWait{waitMessage, r.inputName(s), needMs}
+	if timeMoves {
+		w.kind = waitTime
+	} else if blocks {
+		w.kind = waitOtherSide
+	}
+	return w
+}
+
+func (r *Executor) inputName(s *pipeSource) string {
+	if p := r.pipe.Spec().Inputs[s.index].Pattern; p != nil {
+		return p.Glob
+	}
+	return s.cursors[0].name
+}
+
+// String is empty if it waits only for more messages.
+func (w timeWait) String() string {
+	at := time.UnixMilli(w.ms).UTC().Format("2006-01-02T15:04:05.000Z")
+	const advice = "set window.idle_timeout_ms to go on without one"
+	switch w.kind {
+	case waitPartitions:
+		return fmt.Sprintf("partitions of %q that are behind", w.input)
+	case waitTime:
+		return fmt.Sprintf("the time of %q to reach %s", w.input, at)
+	case waitMessage:
+		return fmt.Sprintf("a message in %q with a time of %s or later; %s", w.input, at, advice)
+	case waitOtherSide:
+		return fmt.Sprintf("a message in %q with a time of %s or later, before it reads more of the other side; %s",
+			w.input, at, advice)
+	}
+	return ""
+}
