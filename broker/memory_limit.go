@@ -53,10 +53,11 @@ const (
 // QueueBytes estimates the memory of the queue groups, without their jobs and the messages that they have read ahead.
 func (b *Broker) QueueBytes() int64 { return int64(b.Engine().QueueCount()) * queueBytes }
 
-// PipelineBytes estimates the memory of the pipelines. A running one has its open windows a second time.
+// PipelineBytes estimates the memory of the pipelines. Only the leader has their open windows.
 func (b *Broker) PipelineBytes() int64 {
 	e := b.Engine()
-	return int64(len(e.Pipelines()))*pipelineBytes + 2*e.PipelineStateBytes()
+	running, _ := b.PipelineMemory()
+	return int64(len(e.Pipelines()))*pipelineBytes + e.PipelineStateBytes() + running
 }
 
 // alwaysAllowedPerPartition is how many groups, and how many producers, a partition takes even while memory is full. So

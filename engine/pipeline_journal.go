@@ -120,7 +120,7 @@ func (t *PipelineStep) BytesMax() int {
 // writeJournaled adds the step's records and its command to b, as docs/FORMAT.md specifies.
 func (t *loggedStep) writeJournaled(b *record.Batch, p *Pipeline) {
 	for i, value := range t.Records {
-		b.AppendRecord(p.Journal(), t.records.First+uint64(i), &record.Record{Value: value})
+		b.AppendRecord(p.Journal(), t.records.First+uint64(i), &record.Record{TimeMs: t.RecordsMs, Value: value})
 	}
 	body := appendUvarints(nil, uint64(t.Pipeline), uint64(t.Schemas), t.Lost, uint64(t.rows))
 	body = appendUvarints(body, t.records.First, uint64(len(t.Records)))

@@ -69,6 +69,7 @@ type PipelineStep struct {
 
 	Journaled bool     // instead of HasState; it may have no pages, rows or records. The rest is only for such steps
 	Records   [][]byte // values of records that are appended to the journal, in the same frame
+	RecordsMs uint64   // their timestamp
 	Saved     bool     // a save is complete: the positions after this step become Saved, and State and Journal go
 	SavedFrom uint64   // with Saved: the journal's offset of that save's first record, its new floor
 	Summary   PipelineSummary

@@ -96,7 +96,7 @@ const (
 	pipeClockCheckMin       = 50 * time.Millisecond // between steps that only the clock causes
 	pipeClockCheckMsMax     = 30e3                  // between looks at the clock, which may be set
 
-	clockGraceMs        = 500  // by which windows close after the clock, for the clock of the next leader
+	clockGraceMs        = 500  // by which windows close after the clock, in case a first message has its own time
 	stampAgeMsMax       = 10e3 // from a server's stamp to its frame; an older timestamp is the message's own
 	unknownStampsWaitMs = 60e3 // after a start, until the clock closes windows of messages that it may not have stamped
 

@@ -93,7 +93,8 @@ func (r *Executor) addJournal(s *Step) {
 		r.addRecord(s, r.stepRecord())
 		r.unsavedSteps++
 	}
-	s.Journaled = true
+	// The next leader stamps no message earlier than this, even if its clock is behind the windows that were closed.
+	s.Journaled, s.RecordsMs = true, r.clockMs
 	s.Summary = engine.PipelineSummary{
 		Scanned: r.counts.Scanned, Skipped: r.counts.Skipped, Late: r.counts.Late,
 		StateBytes: uint64(r.op.StateBytes()), MemoryBytes: uint64(r.memoryBytes()),

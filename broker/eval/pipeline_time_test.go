@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ayder/engine"
+	"ayder/internal/record"
 )
 
 const startMs = 1_800_000_000_000
@@ -196,5 +197,24 @@ func TestTimesAheadComeTrue(t *testing.T) {
 	}
 	if len(s.rows) != 26 || s.counts.Late != 0 {
 		t.Errorf("%d rows, %d late", len(s.rows), s.counts.Late)
+	}
+}
+
+// A follower continues the stamps of the records that it applies.
+func TestAClockStepCarriesItsStamp(t *testing.T) {
+	f := newStore(t, 1, "l")
+	now := f.stopClock()
+	s := f.pipeline("p", counting(`"size_ms":1000`), "l")
+	f.produceTo("l", 0, `{}`)
+	s.drain()
+	*now += 5000
+	s.drain()
+	var last record.Record
+	_, err := f.log.Read(s.pipe.Journal(), s.journalNext-1, s.journalNext, true, func(sec record.Section) bool {
+		it := sec.Records()
+		return it.Read(&last)
+	})
+	if err != nil || len(s.rows) != 1 || int64(last.TimeMs) < *s.watermark() {
+		t.Errorf("%v, %q, stamped %d", err, s.rows, last.TimeMs)
 	}
 }
