@@ -98,12 +98,12 @@ func (j *joiner) push(side uint8, m *Message) bool {
 	if t.seen {
 		j.disorderMs = max(j.disorderMs, t.latestMs-r.timeMs)
 	}
+	j.advance(side, r.timeMs) // first: after Adopt with less lateness, it can move the horizon past the message
 	if r.timeMs < j.horizon {
 		t.late++
 		j.lastDrop.late = true
 		return true
 	}
-	j.advance(side, r.timeMs)
 	if !j.finalizeDue() {
 		return false
 	}

@@ -50,7 +50,7 @@ type drop struct {
 
 // What an operator holds besides its state, about.
 const (
-	operatorBaseBytes = 2 << 10
+	operatorBaseBytes = 5 << 10
 	operatorPathBytes = 512 // for each path that it decodes
 )
 

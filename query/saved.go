@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"math/bits"
+	"slices"
 
 	"ayder/internal/codec"
 )
@@ -63,8 +64,11 @@ func mustNotBeUpgraded(upgraded bool) {
 
 // pathAt is the path of the field in that place as text, or "" for the place -1.
 func (f *fieldSet) pathAt(place int) string {
-	if place < 0 {
+	switch {
+	case place < 0:
 		return ""
+	case slices.Contains(f.topic.places, place):
+		return "topic " + pathKey(f.paths[place])
 	}
 	return pathKey(f.paths[place])
 }
@@ -105,12 +109,15 @@ func (j *Join) meaning() meaning {
 			keys = append(keys, s.fields.pathAt(place))
 		}
 		for _, p := range s.project {
-			shown = append(shown, p.name)
+			shown = append(shown, p.name, s.fields.pathAt(p.place))
+		}
+		if len(s.project) == 0 {
+			shown = []string{s.fields.topic.name}
 		}
 		m = append(m,
 			setting{"on." + name + "_keys", fmt.Sprint(keys)},
 			setting{"the " + name + " side's ts_field", s.fields.pathAt(s.ts)},
-			setting{"emit." + name + "_fields", fmt.Sprintf("%q", shown)})
+			setting{"what rows show of the " + name + " side", fmt.Sprintf("%q", shown)})
 	}
 	return m
 }
