@@ -38,15 +38,21 @@ func pipelineOver(t *testing.T, window string, v Value) *continuous {
 	return runContinuous(t, q)
 }
 
-func restoreReleased(t *testing.T, op Operator, name string) {
+func releasedState(t *testing.T, name string) []byte {
 	t.Helper()
 	text, err := os.ReadFile("testdata/released-states.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, rest, _ := strings.Cut(string(text), "\n"+name+" ")
-	state, _ := hex.DecodeString(strings.Fields(rest)[0])
-	if err := op.Restore(state); err != nil {
+	line, _, _ := strings.Cut(rest, "\n")
+	state, _ := hex.DecodeString(line)
+	return state
+}
+
+func restoreReleased(t *testing.T, op Operator, name string) {
+	t.Helper()
+	if err := op.Restore(releasedState(t, name)); err != nil {
 		t.Fatalf("%s: %v", name, err)
 	}
 }
