@@ -26,12 +26,26 @@ func (a *aggregation) closesBefore(g, h *group) bool {
 		return g.start < h.start
 	}
 	x, y := a.keys.get(g.key), a.keys.get(h.key)
+	if s, t := leadingText(x), leadingText(y); s != nil && t != nil {
+		if order := orderTexts(s, t); order != 0 {
+			return order < 0
+		}
+	}
 	for r, s := codec.NewReader(x), codec.NewReader(y); r.Len() > 0; {
 		if order := readValue(&r).Order(readValue(&s)); order != 0 {
 			return order < 0
 		}
 	}
 	return bytes.Compare(x, y) < 0 // such as a local time and the same in UTC
+}
+
+// leadingText returns the first value of a key if that is a short string, as most are, and otherwise nil. It takes a
+// fraction of the time of readValue, and closing a window compares keys about twenty times.
+func leadingText(key []byte) []byte {
+	if len(key) < 2 || Kind(key[0]) != String || key[1] >= 0x80 || hasMark(key[2:2+key[1]]) {
+		return nil
+	}
+	return key[2 : 2+key[1]]
 }
 
 // schedule finds the window of a group that closes first, and puts the group in its place in the heap.
