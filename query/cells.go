@@ -7,6 +7,9 @@ import "math"
 // A message of a hopping window belongs to a range of windows, so it updates one cell, and a window's row merges all
 // cells whose range includes it. When a window closes, the ranges move past it. So a late message, or a watermark that
 // is taken back, brings nothing into a window that was not meant for it.
+//
+// Sums of floats are compensated, so the order of additions matters only where a sum needs over 100 bits, or mixes
+// floats with exact fractions. There, a merged sum may be rounded differently from that of a batch run.
 type cell struct {
 	// The starts of its first open window and of its last. Of a session, the times of its first and last message.
 	first, last int64

@@ -10,8 +10,8 @@
 // ParseJoin. A request that is invalid, or cannot be answered, gives a RequestError.
 //
 // Compiling gives each field a slot, so a scan neither allocates nor looks up names. Limits are checked before each
-// message, so a query that stops always knows where to resume. An Operator's state has a canonical encoding, so the
-// same messages always give the same saved bytes.
+// message, so a query that stops always knows where to resume. An Operator's rows do not depend on where it was
+// saved and loaded.
 //
 // Format and Decoder abstract the message format. JSON is in this package because most topics use it; package schema
 // has the formats that need a schema.
