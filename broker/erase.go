@@ -2,7 +2,6 @@ package broker
 
 import (
 	"iter"
-	"slices"
 
 	"ayder/aof"
 	"ayder/broker/eval"
@@ -127,21 +126,13 @@ func (b *Broker) Retained() (r Retained, err error) {
 	}
 	for _, p := range b.Engine().Pipelines() {
 		spec := p.Spec()
-		if !slices.ContainsFunc(spec.Inputs, b.lostMessages) {
+		if !b.Engine().MayHaveReadDeleted(spec) {
 			continue
 		}
-		if plan, err := eval.ReadPlan(spec.Text); err != nil || plan.Remembers() {
+		ofEarlierText := spec.Revision > 0 && b.Engine().HoldsState(p)
+		if plan, err := eval.ReadPlan(spec.Text); err != nil || plan.Remembers() || ofEarlierText {
 			r.Pipelines = append(r.Pipelines, spec.Name)
 		}
 	}
 	return r, err
-}
-
-// lostMessages reports whether messages of a pipeline's input were deleted.
-func (b *Broker) lostMessages(in engine.PipelineInput) bool {
-	streams := eval.Streams(b.Engine(), &in)
-	return len(streams) == 0 || slices.ContainsFunc(streams, func(s record.Stream) bool {
-		floor, kept := b.Engine().FloorOf(s)
-		return floor > 0 || !kept
-	})
 }

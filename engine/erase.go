@@ -32,6 +32,31 @@ func (e *Engine) Obsolete(sec *record.Section, groups map[string]bool) bool {
 	return true // members, queues' reasons and pipelines' states come and go, and a new type is safe here
 }
 
+// MayHaveReadDeleted reports whether a pipeline's inputs had messages that are deleted by now. The name of a deleted
+// topic is not known, so any pattern may have matched it. Any goroutine may ask.
+func (e *Engine) MayHaveReadDeleted(p *PipelineSpec) bool {
+	topics := e.catalogue.topics()
+	for source := range p.Inputs {
+		in := &p.Inputs[source]
+		candidates := topics.between(in.Topic, in.Topic)
+		if in.Pattern != nil {
+			candidates = topics.all
+		}
+		if topics.deleted(in.Topic) || (in.Pattern != nil && topics.count < int(topics.last)) {
+			return true
+		}
+		for at := range SealedPartitions(candidates) {
+			if at.Floor() == 0 || !in.reads(at.stream.Partition) {
+				continue
+			}
+			if reads, _ := e.PipelineReads(p, source, topics.get(at.stream.Topic)); reads {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // Deleted is how many names of deleted keys a bucket still has.
 func (kv *KV) Deleted(bucket uint32) int { return kv.bucket(bucket).dead }
 

@@ -48,8 +48,10 @@ func compareStreams(a, b PipelinePosition) int {
 	return comparePositions(a, b)
 }
 
-// reads reports whether a partition is part of the input.
-func (in *PipelineInput) reads(partition uint32) bool { return in.All || in.Partition == partition }
+// reads reports whether the input has that partition of its topics.
+func (in *PipelineInput) reads(partition uint32) bool {
+	return in.All || in.Pattern != nil || in.Partition == partition
+}
 
 func (in *PipelineInput) valid() bool {
 	if in.Pattern == nil {
