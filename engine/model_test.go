@@ -637,7 +637,8 @@ func TestRandomWalks(t *testing.T) {
 	}
 	t.Logf("%d frames, %d duplicates, %+v", frames, duplicates, seen)
 	if duplicates == 0 || seen.deleted == 0 || seen.grown == 0 || seen.cut == 0 || seen.expired == 0 ||
-		seen.steps == 0 || seen.stale == 0 || seen.pipesDeleted == 0 || seen.pipesOrphaned == 0 {
+		seen.steps == 0 || seen.stale == 0 || seen.pipesDeleted == 0 || seen.pipesOrphaned == 0 ||
+		seen.pagesDeleted == 0 {
 		t.Fatal("the walks did not meet what they are for")
 	}
 }
