@@ -136,6 +136,7 @@ var goodBodies = map[string]string{
 		`"on":{"left_key":"n","right_key":"n"}}`,
 	"/broker/schemas":                   `{"type":"avro","schema_text":"\"string\""}`,
 	"/broker/pipelines":                 `{"name":"p","query":{"source":{"topic":"t"}},"into":"t-rows"}`,
+	"/broker/pipelines/{pipeline}":      `{"query":{"source":{"topic":"t"}},"into":"t-rows"}`,
 	"/broker/schedules/{schedule}":      `{"cron":"@daily","topic":"t","paused":true}`,
 	"/broker/atomic":                    `{"ops":[{"commit":{"topic":"t","group":"g","partition":0,"offset":0}}]}`,
 	"/broker/commit":                    `{"topic":"t","group":"g","partition":0,"offset":0}`,

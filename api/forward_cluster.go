@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
 
 	"ayder/api/proxy"
 	"ayder/api/routing"
@@ -236,12 +237,17 @@ func namesIn(path string, body []byte) *bodyNames {
 		Topics                                 []string
 		Offsets                                []struct{ Topic string }
 		sources
-		Query, Join sources
+		Query, Join     sources
+		DeadLetterTopic string `json:"dead_letter_topic"`
 	}
 	_ = json.Unmarshal(textfile.TrimBOM(body), &q)
 	found := &bodyNames{patterns: []string{q.Pattern}}
 	if path == "/broker/pipelines" {
-		found.pipeline, q.Name = q.Name, ""
+		found.pipeline = q.Name
+	}
+	if strings.HasPrefix(path, "/broker/pipelines") { // the name is no topic's
+		q.Name = ""
+		q.Topics = append(q.Topics, q.DeadLetterTopic)
 	}
 	all := append(q.Topics, q.Name, q.Topic)
 	for _, o := range q.Offsets {

@@ -114,6 +114,10 @@ func dataRoutes() []route {
 		offLoop("POST /broker/pipelines", plain.CreatePipeline, read|write|admin, leader, noParams, namesInBody),
 		spanning("GET /broker/pipelines", plain.ListPipelines, read, local, accepts(pConsistency), "name"),
 		offLoop("GET /broker/pipelines/{pipeline}", plain.DescribePipeline, read, local, accepts(pConsistency)),
+		offLoop("PUT /broker/pipelines/{pipeline}", plain.ReplacePipeline, read|write|admin, leader, noParams,
+			namesInBody),
+		offLoop("POST /broker/pipelines/{pipeline}/pause", plain.PausePipeline, admin, leader, noParams),
+		offLoop("POST /broker/pipelines/{pipeline}/resume", plain.ResumePipeline, admin, leader, noParams),
 		offLoop("DELETE /broker/pipelines/{pipeline}", plain.DeletePipeline, admin, leader, noParams),
 	}
 }

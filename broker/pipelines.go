@@ -12,123 +12,136 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/auth"
-	"ayder/internal/record"
-	"ayder/query"
 	"ayder/raftlog"
 )
 
 // CreatePipeline ensures that a pipeline of this name and definition exists: a query or join that keeps running and
 // writes each of its rows into a topic once.
 func (c *Call) CreatePipeline(name string, d eval.Definition) (id uint32, created bool, err error) {
-	spec, err := c.pipelineSpec(name, d)
-	if err = cmp.Or(err, c.checkPipeline(name, c.broker.Engine().Pipeline([]byte(name)))); err != nil {
+	plan, spec, err := c.planPipeline(name, d)
+	if err == nil {
+		spec.Inputs, err = c.pipelineInputs(plan)
+	}
+	if err == nil {
+		err = cmp.Or(c.checkOutputs(plan), c.checkPipeline(name, c.broker.Engine().Pipeline([]byte(name))))
+	}
+	if err != nil {
 		return 0, false, err
 	}
-	err = c.write(Catalogue, func(l *Loop) (_ command, err error) {
-		for _, in := range spec.Inputs {
-			if t := l.engine.TopicByID(in.Topic); t != nil {
-				if err := l.engine.CheckPipelineInput(t.Name()); err != nil {
-					return command{}, topicError(err, t.Name())
-				}
-			}
-		}
-		if spec.Into, err = c.pipelineOutput(l, spec, &d); err != nil {
-			return command{}, err
-		}
-		if err := l.prepareForPipeline(spec, d.Into); err != nil {
-			return command{}, err
-		}
-		change, err := l.shard.Pipelines().Create(l.batches.openerToGrow, spec)
+	err = c.write(Catalogue, func(l *Loop) (command, error) {
+		change, isNew, err := c.createPipeline(l, plan, spec)
 		cmd, err := pipelineCommand(change, err, name)
-		created = change.Made != nil
+		created = isNew
 		cmd.applied = func() { id = l.engine.Pipeline([]byte(name)).ID() }
 		return cmd, err
 	})
 	return id, created, err
 }
 
-// pipelineSpec checks a definition, and finds where reading begins.
-func (c *Call) pipelineSpec(name string, d eval.Definition) (*engine.PipelineSpec, error) {
-	var plan *eval.Plan
+// createPipeline is the step of CreatePipeline.
+func (c *Call) createPipeline(
+	l *Loop, plan *eval.Plan, spec *engine.PipelineSpec,
+) (none engine.Change, created bool, _ error) {
+	for _, in := range spec.Inputs {
+		if t := l.engine.TopicByID(in.Topic); t != nil {
+			if err := l.engine.CheckPipelineInput(t.Name()); err != nil {
+				return none, false, topicError(err, t.Name())
+			}
+		}
+	}
+	if err := cmp.Or(c.findOutputs(l, plan, spec), l.awaitPipelines()); err != nil {
+		return none, false, err
+	}
+	have := l.engine.Pipeline([]byte(spec.Name))
+	switch {
+	case have == nil && len(l.engine.Pipelines()) >= engine.PipelinesMax:
+		return none, false, engine.ErrPipelineLimit
+	case have == nil:
+	case !bytes.Equal(have.Spec().Text, spec.Text):
+		return none, false, engine.ErrPipelineExists
+	case hasLostTopic(l.engine, have.Spec()):
+	case !slices.EqualFunc(have.Spec().Inputs, spec.Inputs, samePattern):
+		return none, false, problem.PipelineExists.With("pipeline %q exists, but its pattern has the rights of "+
+			"another token, or of an earlier time; to read other topics, delete it first", spec.Name)
+	case have.Spec().DeadLetters == spec.DeadLetters && (plan.DeadLetterTopic == "" || spec.DeadLetters.Topic != 0):
+		return none, false, nil
+	default: // its dead-letter topic was deleted, which is no reason to write all rows again
+		change, err := c.redefinePipeline(l, plan, spec, have, false)
+		return change, false, err
+	}
+	if err := c.prepareOutputs(l, plan, spec); err != nil {
+		return none, false, err
+	}
+	if have != nil {
+		change, err := l.shard.Pipelines().Delete(l.batches.opener(aof.NoCommits), []byte(spec.Name))
+		return none, false, cmp.Or(err, waitFor(change.Batch()))
+	}
+	change, err := l.shard.Pipelines().Create(l.batches.openerToGrow, spec)
+	return change, change.Made != nil, err
+}
+
+func samePattern(a, b engine.PipelineInput) bool { return a.Pattern.Equal(b.Pattern) }
+
+// planPipeline checks a definition by itself. The spec has no topics yet.
+func (c *Call) planPipeline(name string, d eval.Definition) (plan *eval.Plan, _ *engine.PipelineSpec, _ error) {
 	err := c.broker.pipelineWorkers.Do(c.ctx, c.Scope, func(*eval.Worker) (err error) {
 		plan, err = eval.NewPlan(&c.broker.env, d)
 		return err
 	})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	text, err := json.Marshal(&d)
-	switch option := plan.NewOption(); {
+	switch {
 	case err != nil:
-		return nil, problem.BadJSON.With("%v", err)
+		return nil, nil, problem.BadJSON.With("%v", err)
 	case len(text) > engine.PipelineTextMax:
-		return nil, pipelineError(engine.ErrPipelineText, name)
-	case option != "" && !c.broker.options.allSupport(raftlog.FeaturePieces):
-		return nil, problem.NodeConflict.With(
-			"to create a pipeline with %s, all nodes must be up and upgraded", option)
-	case plan.IgnoresCase() && !c.broker.options.allSupport(raftlog.FeatureIgnoreCase):
-		return nil, problem.NodeConflict.With(
-			"to create a pipeline with ignore_case, all nodes must be up and upgraded")
+		return nil, nil, pipelineError(engine.ErrPipelineText, name)
 	}
-	for _, s := range plan.Sources() { // an older leader would stop the pipeline for good
+	spec := &engine.PipelineSpec{Name: name, Text: text}
+	if c.broker.options.allSupport(raftlog.FeatureJournals) {
+		spec.Creator = c.pipelineCreator()
+	}
+	return plan, spec, c.checkAllCanRun(plan)
+}
+
+// checkAllCanRun refuses a plan that an older leader would stop for good.
+func (c *Call) checkAllCanRun(plan *eval.Plan) error {
+	const upgrade = "to create a pipeline with %s, all nodes must be up and upgraded"
+	o := &c.broker.options
+	if option := plan.NewOption(); option != "" && !o.allSupport(raftlog.FeaturePieces) {
+		return problem.NodeConflict.With(upgrade, option)
+	}
+	if plan.IgnoresCase() && !o.allSupport(raftlog.FeatureIgnoreCase) {
+		return problem.NodeConflict.With(upgrade, "ignore_case")
+	}
+	if option := plan.JournalOption(); option != "" && !o.allSupport(raftlog.FeatureJournals) {
+		return problem.NotUpgraded.With(upgrade, option)
+	}
+	for _, s := range plan.Sources() {
 		if d := s.Decode; d != nil && d.SchemaText != "" {
 			if err := c.requireReaders(&engine.Schema{Type: d.Type, Text: d.SchemaText}); err != nil {
-				return nil, err
+				return err
 			}
 		}
 	}
+	return nil
+}
+
+// pipelineInputs finds where reading begins.
+func (c *Call) pipelineInputs(plan *eval.Plan) (found []engine.PipelineInput, _ error) {
 	inputs, err := c.inputs(plan.Sources())
 	if err != nil {
 		return nil, err
 	}
-	spec := &engine.PipelineSpec{Name: name, Text: text}
 	for _, in := range inputs {
-		switch t := in.Topic(); {
-		case t == nil:
-			return nil, problem.BadQuery.With("a pipeline cannot read a pattern")
-		case t.Mode() == engine.Rocket:
+		if t := in.Topic(); t != nil && t.Mode() == engine.Rocket {
 			return nil, problem.NeedsSealed.With(
 				"a pipeline's inputs must be sealed topics: topic %q keeps its messages in memory only", t.Name())
-		case t.Name() == d.Into:
-			return nil, problem.BadQuery.With("into is %q, which is also an input of the pipeline", t.Name())
 		}
-		spec.Inputs = append(spec.Inputs, in.ForPipeline())
+		found = append(found, in.ForPipeline())
 	}
-	if err := c.checkOutput(d.Into); err != nil {
-		return nil, err
-	}
-	if t := c.broker.Engine().Topic([]byte(d.Into)); t != nil && t.Compacted() && plan.Keyless() {
-		return nil, problem.KeyRequired.With("topic %q is compacted, and without group_by the rows have no key", d.Into)
-	}
-	return spec, nil
-}
-
-// pipelineOutput finds the partition that rows go to. A missing topic is created, unless the pipeline would be refused.
-func (c *Call) pipelineOutput(l *Loop, spec *engine.PipelineSpec, d *eval.Definition) (none record.Stream, _ error) {
-	if err := c.checkOutput(d.Into); err != nil { // here, because a queue group may take a free name any time
-		return none, err
-	}
-	settings := l.broker.DefaultSpec(d.Into)
-	t, err := l.broker.Topic([]byte(d.Into))
-	if t != nil {
-		settings = t.Spec()
-	}
-	switch have := l.engine.Pipeline([]byte(spec.Name)); {
-	case t == nil && !l.broker.options.AutoCreate:
-		return none, err
-	case settings.Mode == engine.Rocket:
-		return none, problem.NeedsSealed.With(
-			"a pipeline's output must be a sealed topic: topic %q would keep its rows in memory only", d.Into)
-	case d.IntoPartition >= settings.Partitions:
-		return none, problem.UnknownPartition.With("topic %q has %d partitions", d.Into, settings.Partitions)
-	case t != nil:
-		return t.Partition(d.IntoPartition).Stream(), nil
-	case have != nil && !replaces(l.engine, spec, have):
-		return none, pipelineError(engine.ErrPipelineExists, spec.Name)
-	case have == nil && len(l.engine.Pipelines()) >= engine.PipelinesMax:
-		return none, pipelineError(engine.ErrPipelineLimit, spec.Name)
-	}
-	return none, l.AutoCreate(&c.Request, []byte(d.Into), 0, nil)
+	return found, nil
 }
 
 // awaitPipelines returns a *Wait while a change to the list of pipelines is in flight.
@@ -141,44 +154,10 @@ func (l *Loop) awaitPipelines() error {
 	return nil
 }
 
-// prepareForPipeline rejects a cycle, and deletes the failed pipeline that spec replaces.
-func (l *Loop) prepareForPipeline(spec *engine.PipelineSpec, into string) error {
-	if err := l.awaitPipelines(); err != nil { // one in flight may be the other half of a cycle
-		return err
-	}
-	switch have := l.engine.Pipeline([]byte(spec.Name)); {
-	case have != nil && !replaces(l.engine, spec, have): // the engine reports whether it is the same
-	case closesCycle(l.engine.Pipelines(), spec):
-		return problem.BadQuery.With("into is %q, which would create a cycle of pipelines", into)
-	case have != nil:
-		change, err := l.shard.Pipelines().Delete(l.batches.opener(aof.NoCommits), []byte(spec.Name))
-		return cmp.Or(pipelineError(err, spec.Name), waitFor(change.Batch()))
-	}
-	return nil
-}
-
-// replaces reports whether have matches spec but has failed permanently, because one of its topics was deleted.
-func replaces(e *engine.Engine, spec *engine.PipelineSpec, have *engine.Pipeline) bool {
-	old := have.Spec()
-	gone := func(in engine.PipelineInput) bool { return e.TopicByID(in.Topic) == nil }
-	return bytes.Equal(old.Text, spec.Text) &&
-		(e.TopicByID(old.Into.Topic) == nil || slices.ContainsFunc(old.Inputs, gone))
-}
-
-// closesCycle reports whether the rows of spec would come back to it through other pipelines.
-func closesCycle(others []*engine.Pipeline, spec *engine.PipelineSpec) bool {
-	seen := map[record.Stream]bool{spec.Into: true}
-	for todo := []record.Stream{spec.Into}; len(todo) > 0; todo = todo[1:] {
-		if spec.Reads(todo[0]) {
-			return true
-		}
-		for _, p := range others {
-			if into := p.Spec().Into; p.Spec().Reads(todo[0]) && !seen[into] {
-				seen[into], todo = true, append(todo, into)
-			}
-		}
-	}
-	return false
+// hasLostTopic reports whether a pipeline has failed permanently, because its output or an input was deleted.
+func hasLostTopic(e *engine.Engine, spec *engine.PipelineSpec) bool {
+	gone := func(in engine.PipelineInput) bool { return in.Pattern == nil && e.TopicByID(in.Topic) == nil }
+	return e.TopicByID(spec.Into.Topic) == nil || slices.ContainsFunc(spec.Inputs, gone)
 }
 
 // DeletePipeline removes a pipeline. What it has written stays.
@@ -202,13 +181,16 @@ func pipelineCommand(change engine.Change, err error, name string) (command, err
 func pipelineError(err error, name string) error {
 	switch {
 	case errors.Is(err, engine.ErrPipelineExists):
-		return problem.PipelineExists.With("pipeline %q exists with a different definition; delete it first", name)
+		return problem.PipelineExists.With(
+			"pipeline %q exists with a different definition; replace it, or delete it first", name)
 	case errors.Is(err, engine.ErrNoPipeline):
 		return problem.UnknownPipeline.With("pipeline %q does not exist", name)
 	case errors.Is(err, engine.ErrPipelineLimit):
 		return problem.PipelineLimit.With("%v", err)
 	case errors.Is(err, engine.ErrNoTopic), errors.Is(err, engine.ErrNoPartition):
 		return problem.UnknownTopic.With("a topic of the pipeline was deleted")
+	case errors.As(err, new(engine.ConflictError)):
+		return problem.CompactionConflict.With("%v", err)
 	case errors.Is(err, engine.ErrPipelineText), errors.Is(err, engine.ErrPipelineInputs),
 		errors.Is(err, engine.ErrPipelineName):
 		return problem.BadQuery.With("%v", err)
@@ -226,16 +208,18 @@ func (r *Request) checkPipeline(name string, p *engine.Pipeline) error {
 	return nil
 }
 
-func (r *Request) checkOutput(topic string) error {
-	_, output := r.pipelineRoles()
-	return output.CheckTopic([]byte(topic))
-}
-
 func (r *Request) canAccessPipeline(p *engine.Pipeline) bool {
 	inputs, output := r.pipelineRoles()
-	foreign := func(s *query.Source) bool { return !inputs.CanAccess(s.Topic) }
 	plan, err := eval.ReadPlan(p.Spec().Text)
-	return err == nil && output.CanAccess(plan.Into) && !slices.ContainsFunc(plan.Sources(), foreign)
+	if err != nil || !output.CanAccessAll(plan.Outputs()) {
+		return false
+	}
+	for i, s := range plan.Sources() {
+		if !inputs.Reach().hasInput(s.Topic, p.Spec().Inputs[i].Pattern) {
+			return false
+		}
+	}
+	return true
 }
 
 // Pipelines are those whose topics the token can access, by name.
@@ -259,19 +243,25 @@ func (c *Call) Pipelines() ([]PipelineStatus, error) {
 		}
 	}
 	slices.SortFunc(all, func(a, b PipelineStatus) int { return cmp.Compare(a.Spec().Name, b.Spec().Name) })
-	foreign := func(s PipelineStatus) bool { return c.HasPrefix() && !c.canAccessPipeline(s.Pipeline) }
+	foreign := func(s PipelineStatus) bool { return !c.CanSee(s.Pipeline) }
 	return slices.DeleteFunc(all, foreign), nil
 }
 
-// Pipeline finds one by its name.
-func (c *Call) Pipeline(name string) (s PipelineStatus, err error) {
+// findPipeline refuses one that the token cannot access.
+func (c *Call) findPipeline(name string) (*engine.Pipeline, error) {
 	p, err := find(c, func() (*engine.Pipeline, error) {
 		if p := c.broker.Engine().Pipeline([]byte(name)); p != nil {
 			return p, nil
 		}
 		return nil, pipelineError(engine.ErrNoPipeline, name)
 	})
-	if err = cmp.Or(c.checkPipeline(name, p), err); err != nil {
+	return p, cmp.Or(c.checkPipeline(name, p), err)
+}
+
+// Pipeline finds one by its name.
+func (c *Call) Pipeline(name string) (s PipelineStatus, err error) {
+	p, err := c.findPipeline(name)
+	if err != nil {
 		return s, err
 	}
 	err = c.on(c.broker.owner(p.Spec().Into), func(l *Loop) { s = l.pipelines.status(p) })

@@ -144,7 +144,11 @@ func (r *pipelines) update(of *engine.Pipeline) *pipeline {
 	p := r.running[of.ID()]
 	switch {
 	case p == nil || (p.Pipeline != of && p.state == stateFailed):
+		failed := p
 		p = &pipeline{Pipeline: of, loop: r.loop, state: stateWaiting}
+		if failed != nil {
+			p.dropTimes = failed.dropTimes
+		}
 		p.inputs = map[record.Stream]*Subscription{}
 		r.running[of.ID()] = p
 		if out := r.loop.engine.Partition(of.Spec().Into); out != nil { // before a pipeline behind it trusts the clock
@@ -194,6 +198,7 @@ func (r *pipelines) retry(id uint32, skipMessage bool) error {
 	}
 	r.stop(p)
 	again := r.update(p.Pipeline)
+	again.dropTimes = p.dropTimes
 	if skipMessage {
 		again.restart.Skip = append(p.restart.Skip, *p.failedBy) // the step that has skipped those was not written
 	}

@@ -50,10 +50,16 @@ func (b *Broker) PipelineMemory() (used, limit int64) { return b.env.StateMemory
 
 // pipelineReport is what the executors of a pipeline have told its loop.
 type pipelineReport struct {
-	report                    eval.Report
-	counted                   bool // report has counts
-	current                   bool // report is of the present executor
+	report  eval.Report
+	counted bool // report has counts
+	current bool // report is of the present executor
+	dropTimes
+}
+
+// dropTimes outlast a failure, so that resuming a pipeline does not hide what it has dropped.
+type dropTimes struct {
 	lateAt, skippedAt, lostAt int64
+	warnedAt                  int64 // in the log
 }
 
 // takeReport is called while the loop has the executor.
@@ -72,6 +78,7 @@ func (p *pipeline) takeReport() {
 	note(&p.lostAt, p.report.Lost, now.Lost)
 	p.report = now
 	p.counted, p.current = true, true
+	p.warnOfDrops()
 }
 
 func (p *pipelineReport) forgetExecutor() {

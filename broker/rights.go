@@ -206,11 +206,16 @@ func (r *Request) CanSpeakFor(m *engine.Member) bool {
 	if m.Pattern == nil {
 		return r.CanAccessAll(m.Topics)
 	}
-	return !slices.ContainsFunc(m.Pattern.Within, func(names string) bool {
+	return allowsPattern(r.grants(), r.role|auth.Any, m.Pattern)
+}
+
+// allowsPattern reports whether grants give every role of a set for all names that a pattern could match.
+func allowsPattern(gs auth.Grants, role auth.Role, p *engine.Pattern) bool {
+	return !slices.ContainsFunc(p.Within, func(names string) bool {
 		if prefix, goesOn := engine.CutGlob(names); goesOn {
-			return !r.grants().AllowsPrefix(r.role|auth.Any, prefix)
+			return !gs.AllowsPrefix(role, prefix)
 		}
-		return !r.allows([]byte(names))
+		return !gs.AllowsName(role, []byte(names))
 	})
 }
 
@@ -273,6 +278,27 @@ func (r *Request) pipelineRoles() (inputs, output *Request) {
 	return r.As(r.role & auth.Read), r.As(r.role &^ auth.Read)
 }
 
+// pipelineCreator is what a pipeline keeps of the token that defines it. Of one without a prefix, that is nothing.
+func (r *Request) pipelineCreator() (none engine.PipelineCreator) {
+	if !r.HasPrefix() {
+		return none
+	}
+	return engine.PipelineCreator{Token: r.Scope.Identity(), Tenant: r.grants().Tenant(auth.Admin)}
+}
+
+// creatorCanRead reports whether some token that stands for a pipeline's creator may read one of its inputs.
+func creatorCanRead(e *engine.Engine, tokens auth.Successors, c engine.PipelineCreator, in *engine.PipelineInput) bool {
+	topic := ""
+	if t := e.TopicByID(in.Topic); t != nil {
+		topic = t.Name()
+	} else if in.Pattern == nil {
+		return true // there is nothing left to read
+	}
+	return slices.ContainsFunc(tokens.Of(c.Token, c.Tenant), func(gs auth.Grants) bool {
+		return Reach{gs, auth.Read | auth.Any, e}.hasInput(topic, in.Pattern)
+	})
+}
+
 // someTokenSeparates reports whether some token of the server has other roles for one of two names than for the other.
 func (r *Request) someTokenSeparates(a, b string) bool {
 	return r.Scope.AnyToken([]string{a, b}, func(gs auth.Grants) bool {
@@ -326,6 +352,17 @@ func (a Reach) hasAll(topics []string) bool {
 	return !slices.ContainsFunc(topics, func(topic string) bool {
 		return !allowsTopic(a.grants, a.role, a.engine, []byte(topic))
 	})
+}
+
+// hasInput reports whether a pipeline's input can be accessed: all of the pattern if there is one, or else the topic.
+func (a Reach) hasInput(topic string, p *engine.Pattern) bool {
+	switch {
+	case a.role == 0:
+		return true
+	case p != nil:
+		return allowsPattern(a.grants, a.role, p)
+	}
+	return allowsTopic(a.grants, a.role, a.engine, []byte(topic))
 }
 
 // Equal reports whether both come from the same grants.

@@ -232,18 +232,6 @@ type LoopProblems struct {
 	FullGroups []*engine.Membership // likewise
 }
 
-// StoppedPipeline is a pipeline that has failed on this node, or waits for something other than a message.
-type StoppedPipeline struct {
-	*engine.Pipeline
-	Reason string
-	Failed bool // it will not go on by itself
-}
-
-// CanSee reports whether the token may know of a pipeline.
-func (c *Call) CanSee(p StoppedPipeline) bool {
-	return !c.HasPrefix() || c.canAccessPipeline(p.Pipeline)
-}
-
 // LoopProblems waits for the loops, or until the broker stops. It belongs to no call, so one may give up on it. The
 // loops also hand their times to the history, by which slowness is judged.
 func (b *Broker) LoopProblems() (t LoopProblems) {
@@ -268,11 +256,7 @@ func (l *Loop) trouble() (t LoopProblems) {
 	if waiting := l.batches.inFlight; len(waiting) > 0 {
 		t.CommitWait = time.Duration(netpoll.Now() - waiting[0].submitted)
 	}
-	for id, p := range l.pipelines.running {
-		if of := l.engine.PipelineByID(id); of != nil && p.reason != "" {
-			t.Pipelines = append(t.Pipelines, StoppedPipeline{of, p.reason, p.state == stateFailed})
-		}
-	}
+	t.Pipelines = l.pipelines.stopped()
 	return t
 }
 
@@ -304,5 +288,6 @@ func (b *Broker) Observe(s *metrics.Sample) {
 	e := b.options.Engine
 	s.Keys, s.RocketBytes = e.KVKeys(), e.RocketBytes()
 	s.Ready, s.Queries = b.NotReadyReason() == "", b.queryWorkers.Stats()
+	s.PipelineMemory, s.PipelineMemoryLimit = b.PipelineMemory()
 	s.ResponseMemory = metrics.ResponseMemory(b.responseMemory.Stats())
 }

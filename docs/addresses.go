@@ -45,6 +45,7 @@ var renamed = []struct{ page, former, present string }{
 	{"links", "when-something-happens", "troubleshooting"},
 	{"operations", "prefixes", "authentication"},
 	{"operations", "tokens", "authentication"},
+	{"queries", "windows-and-late-messages", "pipelines"},
 	{"queues", "dead-letters", "dead-letter-queue-dlq"},
 	{"queues", "delays", "delayed-messages"},
 	{"queues", "settings", "redelivery-and-other-settings"},

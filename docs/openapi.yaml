@@ -1267,28 +1267,19 @@ paths:
         key, or else the source message's key; keys over 64 KiB are dropped. Its time is the end of its window minus a
         millisecond, or else the message's time. In a group's key, a string that looks like another type is quoted: `id="7"`.
 
-        `/docs/queries` explains windows, the watermark and late messages. Stored messages that are in order within their
-        partition are never late. A time is an outlier if it would make most of the next messages late, or is over an hour ahead
-        of the server's clock. It counts in its own window, but does not move the watermark. Future times are accepted after
-        16 rising ones in a row (2 if the source has had no others), unless they jump more than a year ahead. Until then no window
-        closes, and a join holds back its other side. After 16 outliers with no timely message between them, a pipeline with
-        64 KiB of state or more accepts the next one, and older messages become late.
-
-        Messages that are deleted after being read stay counted. Those needed after a restart stay on disk until the pipeline next
-        reads a message.
+        `/docs/pipelines` explains windows, the watermark, late messages and memory, and `/docs/reference-pipelines` has the rare cases.
+        Messages that are deleted after being read stay counted.
 
         A token with a prefix cannot choose a name that lies outside its own prefix and in that of another `admin` token.
 
-        Reading starts as in `/broker/query`, and merges partitions by event time. `limit`, `emit_rows` and `max_rows` do not
-        apply, and a query with measures needs a window. Topics must be sealed. If one is deleted the pipeline fails, even if
-        another takes its name.
+        Reading starts as in `/broker/query`, or as `start` says, and merges partitions by event time. `limit`, `emit_rows` and
+        `max_rows` do not apply, and a query with measures needs a window. Topics must be sealed. If the output or a topic that it
+        reads by name is deleted, the pipeline fails, even if another topic takes the name. It also fails if a row, or all the rows
+        that one message produces in a join, exceed 8 MiB.
 
-        A pipeline fails if its state exceeds 4 MiB when it is periodically saved, or its open windows exceed 256 MiB in between.
-        It also fails if a row, or all the rows that one message produces in a join, exceed 8 MiB.
-
-        Repeating the request returns 200, and reusing the name for another definition returns 409 `pipeline_exists`. If one of
-        its topics was deleted, repeating the request replaces the pipeline and returns 201. A pipeline that would form a cycle
-        with others gets 400 `bad_query`.
+        Repeating the request returns 200, and reusing the name for another definition returns 409 `pipeline_exists`. If its
+        input or output was deleted, repeating the request makes a new pipeline and returns 201. A pipeline that would form a cycle
+        with others gets 400 `bad_query`. An option that some node does not know yet gets 503 `not_upgraded` or 409 `node_conflict`.
       x-role: read+write+admin
       requestBody:
         required: true
@@ -1305,6 +1296,7 @@ paths:
                 join: {$ref: '#/components/schemas/Join'}
                 into: {$ref: '#/components/schemas/Name'}
                 into_partition: {type: integer, format: int64, minimum: 0, default: 0}
+                dead_letter_topic: {$ref: '#/components/schemas/Name', description: 'gets the late and skipped messages in its partition 0, and is created if necessary'}
       responses:
         '200': {description: Already exists, content: {application/json: {schema: {$ref: '#/components/schemas/PipelineMade'}}}}
         '201': {description: Created, content: {application/json: {schema: {$ref: '#/components/schemas/PipelineMade'}}}}
@@ -1322,7 +1314,7 @@ paths:
         - $ref: '#/components/parameters/clusters'
       responses:
         '200':
-          description: Sorted by name. A follower runs no pipelines, and reports all as waiting
+          description: Sorted by name. A follower runs no pipelines, and reports them as waiting
           content:
             application/json:
               schema:
@@ -1359,9 +1351,16 @@ paths:
                     required: [ok, state_bytes, positions, spec]
                     properties:
                       ok: {type: boolean, x-const: true}
-                      state_bytes: {type: integer, format: int64, description: 'size of its last saved state, before compression'}
+                      state_bytes: {type: integer, format: int64, description: 'size of its state, before compression'}
+                      positions_omitted: {type: integer, format: int64, description: partitions that are not listed}
+                      ignored:
+                        type: array
+                        description: the first 100 topics that match its pattern but cannot be its input
+                        items: {type: object, required: [topic, reason], properties: {topic: {type: string}, reason: {type: string}}}
+                      ignored_omitted: {type: integer, format: int64, description: ignored topics that are not listed}
                       positions:
                         type: array
+                        description: 'all partitions of a topic; of a pattern, the 100 with the most lag, the largest first'
                         items:
                           type: object
                           required: [side, topic, partition, offset, end]
@@ -1374,8 +1373,42 @@ paths:
                       spec:
                         type: object
                         required: [into, into_partition]
-                        properties: {into: {type: string}, into_partition: {type: integer, format: int64}, query: {type: object, additionalProperties: true}, join: {type: object, additionalProperties: true}}
+                        properties: {into: {type: string}, into_partition: {type: integer, format: int64}, dead_letter_topic: {type: string}, query: {type: object, additionalProperties: true}, join: {type: object, additionalProperties: true}}
                       role: {const: follower}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+    put:
+      operationId: replacePipeline
+      tags: [queries]
+      summary: Change a pipeline's definition; it goes on from the same positions
+      description: |
+        The inputs, the output and where reading starts cannot be changed, and get 409 `pipeline_conflict`. So does a definition in
+        which the open windows would mean something else, unless they are discarded. No closed window gets a second row either way.
+
+        A paused pipeline stays paused, and a failed one starts again. The token becomes the pipeline's creator. Repeating the
+        request changes nothing, unless it discards.
+      x-role: read+write+admin
+      parameters:
+        - $ref: '#/components/parameters/pipeline'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [into]
+              oneOf: [{required: [query]}, {required: [join]}]
+              properties:
+                name: {$ref: '#/components/schemas/Name', description: 'if given, the same as in the path'}
+                query: {$ref: '#/components/schemas/Query'}
+                join: {$ref: '#/components/schemas/Join'}
+                into: {$ref: '#/components/schemas/Name'}
+                into_partition: {type: integer, format: int64, minimum: 0, default: 0}
+                dead_letter_topic: {$ref: '#/components/schemas/Name', description: 'omitted: none from now on'}
+                open_windows: {enum: [keep, discard], default: keep, description: "`discard` drops the open windows, or a join's buffered messages, without writing their rows"}
+      responses:
+        '200': {description: Replaced, content: {application/json: {schema: {$ref: '#/components/schemas/PipelineChanged'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
     delete:
@@ -1394,6 +1427,43 @@ paths:
                 type: object
                 required: [ok, name, deleted]
                 properties: {ok: {type: boolean, x-const: true}, name: {type: string}, deleted: {type: boolean, x-const: true}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/pipelines/{pipeline}/pause:
+    post:
+      operationId: pausePipeline
+      tags: [queries]
+      summary: Stop a pipeline until it is resumed
+      description: It keeps its position and open windows. A step that is under way may still be written. Retention does not wait for it.
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/pipeline'
+      requestBody: {description: none, required: false, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
+      responses:
+        '200': {description: Paused, content: {application/json: {schema: {$ref: '#/components/schemas/PipelineChanged'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/pipelines/{pipeline}/resume:
+    post:
+      operationId: resumePipeline
+      tags: [queries]
+      summary: Let a paused or failed pipeline go on
+      description: |
+        If the cause of a failure is still there, the pipeline fails again. One whose input or output was deleted gets 409
+        `pipeline_conflict`. A token with a prefix must also be able to read the inputs.
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/pipeline'
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                skip_message: {type: boolean, default: false, description: 'go on without the message that has failed it, which counts as skipped; refused unless it has `can_skip`'}
+      responses:
+        '200': {description: Resumed, content: {application/json: {schema: {$ref: '#/components/schemas/PipelineChanged'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/queues:
@@ -3176,7 +3246,7 @@ paths:
                           description: >-
                             no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup,
                             backup_upkeep, lagging, disk_low, memory_full, connection_limit, idempotency, overloaded, elections, slow, certificate, tokens, reload, clock, runner, pipeline, repeated_commit,
-                            link, hand_over, group_full, group_loss, writes_refused, group_at_risk, group_unread, shared_groups, restored, edge, move, mixed_versions or unchecked. Later versions may add some.
+                            pipeline_loss, pipeline_memory, pipeline_rights, pipeline_dead_letters, link, hand_over, group_full, group_loss, writes_refused, group_at_risk, group_unread, shared_groups, restored, edge, move, mixed_versions or unchecked. Later versions may add some.
                         severity: {type: string, enum: [critical, warning, notice]}
                         node_id: {type: string, description: absent for the cluster as a whole}
                         subject: {type: string, description: 'which runner, pipeline, group, certificate or cluster'}
@@ -3912,6 +3982,15 @@ components:
       type: object
       required: [ok, name, id]
       properties: {ok: {type: boolean, x-const: true}, name: {type: string}, id: {type: integer, format: int64, description: changes if the pipeline is deleted and recreated}}
+    PipelineChanged:
+      type: object
+      required: [ok, name, id, revision, paused]
+      properties:
+        ok: {type: boolean, x-const: true}
+        name: {type: string}
+        id: {type: integer, format: int64}
+        revision: {type: integer, format: int64, description: how often its definition was replaced}
+        paused: {type: boolean}
     Pipeline:
       type: object
       required: [name, id, created_batch_id, state, reason, lag, rows, steps, lost, scanned, skipped, late]
@@ -3920,13 +3999,19 @@ components:
         name: {type: string}
         id: {type: integer, format: int64}
         created_batch_id: {type: integer, format: int64}
-        state: {enum: [running, waiting, failed]}
+        revision: {type: integer, format: int64, description: how often its definition was replaced}
+        state: {enum: [running, waiting, paused, failed]}
         reason: {type: [string, 'null'], description: why it waits or has failed}
+        can_skip: {type: boolean, description: 'one message has failed it, so it can be resumed with `skip_message`'}
+        waiting_for: {type: [string, 'null'], description: what must happen before a running pipeline reads on or closes its next window}
+        watermark_ms: {type: [integer, 'null'], format: int64, description: 'windows that end by this time are closed; null without windows, before the first time, and on a node that does not run it'}
+        memory_bytes: {type: integer, format: int64, description: memory that its state takes on this node}
+        lost_pending: {type: integer, format: int64, description: 'unread messages that were deleted, and will count as `lost` when it reads on'}
         lag: {type: integer, format: int64, description: messages that it has not read yet}
         rows: {type: integer, format: int64, description: rows written}
         steps: {type: integer, format: int64}
         lost: {type: integer, format: int64, description: messages that were deleted before it could read or reread them}
-        scanned: {type: [integer, 'null'], format: int64, description: 'messages read, not counting rereads after a restart; null on a node that does not run it'}
+        scanned: {type: [integer, 'null'], format: int64, description: 'messages read, not counting rereads after a restart; can be null on a node that does not run it'}
         skipped: {type: [integer, 'null'], format: int64, description: scanned messages that do not decode or have no time}
         late: {type: [integer, 'null'], format: int64, description: 'scanned messages that arrived after their windows closed, and are in no row'}
         first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
@@ -4774,6 +4859,7 @@ components:
             - schedule_busy
             - unknown_link
             - pipeline_exists
+            - pipeline_conflict
             - pipeline_limit
             - limit_reached
             - link_conflict

@@ -150,9 +150,17 @@ func (r *Request) whatStays(t *engine.Topic, queues []*broker.QueueStatus) (all 
 		return nil, err
 	}
 	for _, p := range pipelines {
-		reads := func(in engine.PipelineInput) bool { return in.Topic == t.ID() }
-		if spec := p.Spec(); spec.Into.Topic == t.ID() || slices.ContainsFunc(spec.Inputs, reads) {
+		spec := p.Spec()
+		names := func(in engine.PipelineInput) bool { return in.Topic == t.ID() }
+		reads := func(in broker.InputStatus) bool { return in.Topic == t.Name() }
+		switch {
+		case spec.Into.Topic == t.ID() || slices.ContainsFunc(spec.Inputs, names):
 			say("pipeline %s stays with the old topic: a new one begins without its position and windows", spec.Name)
+		case spec.DeadLetters.Topic == t.ID():
+			say("pipeline %s writes its dead letters to it: give it another topic", spec.Name)
+		case slices.ContainsFunc(p.Inputs, reads):
+			say("pipeline %s reads it through a pattern: if that matches the new topic, it reads all messages again, "+
+				"and otherwise no more", spec.Name)
 		}
 	}
 	for _, s := range r.Subjects() {

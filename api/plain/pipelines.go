@@ -1,7 +1,9 @@
 package plain
 
 import (
+	"cmp"
 	"encoding/json"
+	"slices"
 
 	"ayder/api/wire"
 	"ayder/broker"
@@ -10,15 +12,32 @@ import (
 	"ayder/engine"
 )
 
+// pipelineBody is the body of a creation or a replacement.
+type pipelineBody struct {
+	Name            string          `json:"name"`
+	Query           json.RawMessage `json:"query"`
+	Join            json.RawMessage `json:"join"`
+	Into            *string         `json:"into"`
+	IntoPartition   uint32          `json:"into_partition"`
+	DeadLetterTopic string          `json:"dead_letter_topic"`
+	OpenWindows     string          `json:"open_windows"` // only of a replacement
+}
+
+func (q *pipelineBody) definition() (none eval.Definition, _ error) {
+	switch {
+	case q.Into == nil:
+		return none, problem.BadQuery.With("into is required: the topic that receives the rows")
+	case (q.Query == nil) == (q.Join == nil):
+		return none, problem.BadQuery.With("either query or join is required")
+	}
+	return eval.Definition{
+		Into: *q.Into, IntoPartition: q.IntoPartition, Query: q.Query, Join: q.Join, DeadLetterTopic: q.DeadLetterTopic,
+	}, nil
+}
+
 // CreatePipeline answers 201 when the pipeline is durable, or 200 if it was there already.
 func CreatePipeline(r *Request) (any, error) {
-	var q struct {
-		Name          string          `json:"name"`
-		Query         json.RawMessage `json:"query"`
-		Join          json.RawMessage `json:"join"`
-		Into          *string         `json:"into"`
-		IntoPartition uint32          `json:"into_partition"`
-	}
+	var q pipelineBody
 	type answer struct {
 		OK   ok     `json:"ok"`
 		Name string `json:"name"`
@@ -29,14 +48,66 @@ func CreatePipeline(r *Request) (any, error) {
 		return nil, err
 	case !engine.ValidName(q.Name):
 		return nil, wire.ErrBadPipeline
-	case q.Into == nil:
-		return nil, problem.BadQuery.With("into is required: the topic that receives the rows")
-	case (q.Query == nil) == (q.Join == nil):
-		return nil, problem.BadQuery.With("either query or join is required")
+	case q.OpenWindows != "":
+		return nil, problem.UnknownField.With("open_windows applies only when a pipeline is replaced")
 	}
-	d := eval.Definition{Into: *q.Into, IntoPartition: q.IntoPartition, Query: q.Query, Join: q.Join}
+	d, err := q.definition()
+	if err != nil {
+		return nil, err
+	}
 	id, created, err := r.CreatePipeline(q.Name, d)
 	return createdIf(created, answer{Name: q.Name, ID: id}), err
+}
+
+// ReplacePipeline gives a pipeline another definition, with which it goes on from where it is.
+func ReplacePipeline(r *Request) (any, error) {
+	var q pipelineBody
+	name := r.Path["pipeline"]
+	switch err := r.parseText(func() error { return wire.DecodeJSON(r.Body, &q) }); {
+	case err != nil:
+		return nil, err
+	case q.Name != "" && q.Name != name:
+		return nil, problem.BadQuery.With("name differs from the one in the path; a pipeline cannot be renamed")
+	case q.OpenWindows != "" && q.OpenWindows != "keep" && q.OpenWindows != "discard":
+		return nil, problem.BadQuery.With(`open_windows must be "keep" or "discard"`)
+	}
+	d, err := q.definition()
+	if err != nil {
+		return nil, err
+	}
+	return pipelineChanged(r.ReplacePipeline(name, d, q.OpenWindows == "discard"))
+}
+
+// PausePipeline stops a pipeline until it is resumed.
+func PausePipeline(r *Request) (any, error) {
+	if err := r.optionalBody(&struct{}{}); err != nil {
+		return nil, err
+	}
+	return pipelineChanged(r.PausePipeline(r.Path["pipeline"]))
+}
+
+// ResumePipeline lets a paused or failed pipeline go on.
+func ResumePipeline(r *Request) (any, error) {
+	var q struct {
+		SkipMessage bool `json:"skip_message"`
+	}
+	if err := r.optionalBody(&q); err != nil {
+		return nil, err
+	}
+	return pipelineChanged(r.ResumePipeline(r.Path["pipeline"], q.SkipMessage))
+}
+
+func pipelineChanged(p *engine.Pipeline, err error) (any, error) {
+	if err != nil {
+		return nil, err
+	}
+	return struct {
+		OK       ok     `json:"ok"`
+		Name     string `json:"name"`
+		ID       uint32 `json:"id"`
+		Revision uint32 `json:"revision"`
+		Paused   bool   `json:"paused"`
+	}{Name: p.Spec().Name, ID: p.ID(), Revision: p.Spec().Revision, Paused: p.Spec().Paused}, nil
 }
 
 // DeletePipeline removes a pipeline.
@@ -60,10 +131,19 @@ type pipelineSummary struct {
 	Steps   uint64  `json:"steps"`
 	Lost    uint64  `json:"lost"`
 
+	LostPending uint64 `json:"lost_pending"`
+	Revision    uint32 `json:"revision"`
+
+	// Without a journal, only the node that runs it knows these.
+	Scanned *uint64 `json:"scanned"`
+	Skipped *uint64 `json:"skipped"`
+	Late    *uint64 `json:"late"`
+
 	// Only the node that runs it knows these.
-	Scanned           *uint64 `json:"scanned"`
-	Skipped           *uint64 `json:"skipped"`
-	Late              *uint64 `json:"late"`
+	WaitingFor        *string `json:"waiting_for"`
+	WatermarkMs       *int64  `json:"watermark_ms"`
+	MemoryBytes       int64   `json:"memory_bytes"`
+	CanSkip           bool    `json:"can_skip"`
 	FirstSkipped      skip    `json:"first_skipped,omitzero"`
 	LeftFirstSkipped  skip    `json:"left_first_skipped,omitzero"`
 	RightFirstSkipped skip    `json:"right_first_skipped,omitzero"`
@@ -85,6 +165,8 @@ func summarizePipeline(p *broker.PipelineStatus) pipelineSummary {
 	s := pipelineSummary{
 		Name: p.Spec().Name, ID: p.ID(), Created: p.Created(), State: p.State, Reason: orNull(p.Reason),
 		Lag: p.Lag, Rows: p.Progress.Rows, Steps: p.Progress.Steps, Lost: p.Progress.Lost,
+		LostPending: p.Overtaken, Revision: p.Spec().Revision,
+		WaitingFor: orNull(p.WaitingFor), WatermarkMs: p.WatermarkMs, MemoryBytes: p.Memory.Bytes, CanSkip: p.CanSkip,
 	}
 	if c := p.Counts; c != nil {
 		s.Scanned = &c.Scanned
@@ -116,6 +198,9 @@ func ListPipelines(r *Request) (any, error) {
 	return answer{Pipelines: list, Count: len(list), role: r.role()}, err
 }
 
+// patternListMax is how many partitions of a pattern a description lists, and how many ignored topics.
+const patternListMax = 100
+
 // DescribePipeline returns a pipeline's definition and progress.
 func DescribePipeline(r *Request) (any, error) {
 	type position struct {
@@ -124,21 +209,57 @@ func DescribePipeline(r *Request) (any, error) {
 		Offset uint64 `json:"offset"`
 		End    uint64 `json:"end"`
 	}
-	type answer struct {
-		OK ok `json:"ok"`
-		pipelineSummary
-		StateBytes int             `json:"state_bytes"`
-		Positions  []position      `json:"positions"`
-		Spec       json.RawMessage `json:"spec"`
-		role
+	type ignored struct {
+		Topic  string `json:"topic"`
+		Reason string `json:"reason"`
 	}
 	p, err := r.Pipeline(r.Path["pipeline"])
 	if err != nil {
 		return nil, err
 	}
-	positions, sides := []position{}, eval.Sides(len(p.Spec().Inputs))
-	for _, in := range p.Inputs {
-		positions = append(positions, position{sides[in.Source], place{in.Topic, in.Partition}, in.Next, in.End})
+	a := struct {
+		OK ok `json:"ok"`
+		pipelineSummary
+		StateBytes       uint64          `json:"state_bytes"`
+		Positions        []position      `json:"positions"`
+		PositionsOmitted int             `json:"positions_omitted"`
+		Ignored          []ignored       `json:"ignored"`
+		IgnoredOmitted   int             `json:"ignored_omitted"`
+		Spec             json.RawMessage `json:"spec"`
+		role
+	}{pipelineSummary: summarizePipeline(&p), StateBytes: p.StateBytes, Spec: p.Spec().Text, role: r.role()}
+	a.Positions, a.Ignored = []position{}, []ignored{}
+	sides := eval.Sides(len(p.Spec().Inputs))
+	for _, in := range r.listedInputs(&p) {
+		a.Positions = append(a.Positions, position{sides[in.Source], place{in.Topic, in.Partition}, in.Next, in.End})
 	}
-	return answer{ok{}, summarizePipeline(&p), len(p.Progress.State), positions, p.Spec().Text, r.role()}, nil
+	slices.SortFunc(p.Ignored, func(a, b broker.IgnoredTopic) int { return cmp.Compare(a.Topic, b.Topic) })
+	for _, t := range p.Ignored[:min(len(p.Ignored), patternListMax)] {
+		a.Ignored = append(a.Ignored, ignored(t))
+	}
+	a.PositionsOmitted, a.IgnoredOmitted = len(p.Inputs)-len(a.Positions), len(p.Ignored)-len(a.Ignored)
+	return a, nil
+}
+
+// listedInputs are all partitions of a topic, and those of a pattern that have the most lag.
+func (r *Request) listedInputs(p *broker.PipelineStatus) (listed []broker.InputStatus) {
+	for source, input := range p.Spec().Inputs {
+		worst := smallest[broker.InputStatus]{most: patternListMax, compare: byUnread, pace: &r.pace}
+		for _, in := range p.Inputs {
+			switch {
+			case in.Source != source:
+			case input.Pattern == nil:
+				listed = append(listed, in)
+			default:
+				worst.add(in)
+			}
+		}
+		listed = append(listed, worst.sorted()...)
+	}
+	return listed
+}
+
+func byUnread(a, b broker.InputStatus) int {
+	return cmp.Or(cmp.Compare(b.End-min(b.Next, b.End), a.End-min(a.Next, a.End)), cmp.Compare(a.Topic, b.Topic),
+		cmp.Compare(a.Partition, b.Partition))
 }

@@ -187,10 +187,12 @@ func (r *Request) localReport(routes func(context.Context) []health.Problem) (re
 		r.addFullGroups(own, loops.FullGroups)
 		if lists, done := awaitLosses(); lists || !done { // the check before has to do if this one takes long
 			r.addLosses(own)
+			r.addPipelineWarnings(own)
 		}
 	})
 	r.addRestore(own)
 	r.addRunners(own)
+	r.addUnauthorizedPipelines(own)
 	r.addLinks(own)
 	r.addEdges(own)
 	r.addMoves(own)
@@ -202,24 +204,6 @@ func (r *Request) localReport(routes func(context.Context) []health.Problem) (re
 		s.Problems(own, !r.HasPrefix())
 	}
 	return health.Report{Status: s.status(self), NotReady: b.NotReadyReason(), Own: own}, nil
-}
-
-func (r *Request) addPipelines(l *health.List, stopped []broker.StoppedPipeline) {
-	for _, p := range stopped {
-		if !r.CanSee(p) {
-			continue
-		}
-		name := p.Spec().Name
-		state := "is held up"
-		advice := "remove the cause; the pipeline then goes on by itself"
-		if p.Failed {
-			state, advice = "has failed", "remove the cause, then delete the pipeline and create it again"
-		}
-		l.Add(health.Problem{
-			Kind: health.Pipeline, Subject: name, Advice: advice,
-			Reason: fmt.Sprintf("the pipeline %s %s: %s", name, state, p.Reason),
-		})
-	}
 }
 
 // addRunners covers every kind of runner, since all report to the supervisor. Only the leader has any.

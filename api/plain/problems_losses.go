@@ -17,11 +17,13 @@ const (
 	lossCheckRest = 20
 )
 
-// lossCheck finds the groups that have lost messages or are about to, for all requests.
+// lossCheck finds the groups and pipelines that have lost messages or are about to, for all requests.
 type lossCheck struct {
 	running sync.Mutex
 	restsTo time.Time                          // under running
 	found   atomic.Pointer[[]broker.GroupLoss] // by the last check
+
+	pipelines atomic.Pointer[[]broker.PipelineWarning] // likewise
 }
 
 // run checks again, unless a check is under way or rests. It reports whether this node lists the groups' problems.
@@ -40,6 +42,9 @@ func (c *lossCheck) run(b *broker.Broker) bool {
 	}
 	if found, err := b.Losses(); err == nil {
 		c.found.Store(&found)
+	}
+	if found, err := b.PipelineWarnings(); err == nil {
+		c.pipelines.Store(&found)
 	}
 	if took := time.Since(began); took > lossCheckLong {
 		c.restsTo = time.Now().Add(lossCheckRest * min(took, reportTimeout))

@@ -151,9 +151,16 @@ func byLag(a, b metrics.GroupLag) int {
 
 func observePipelines(r *Request, s *metrics.Sample) error {
 	all, err := r.Pipelines()
+	leads := r.Server.Broker.Status().Role == raftlog.RoleLeader
 	for _, p := range all {
-		s.Pipelines = append(s.Pipelines,
-			metrics.Pipeline{Name: p.Spec().Name, Lag: p.Lag, Rows: p.Progress.Rows, State: p.State})
+		m := metrics.Pipeline{
+			Name: p.Spec().Name, Lag: p.Lag, Rows: p.Progress.Rows, State: p.State, HeldUp: leads && p.Waits(),
+			Paused: p.Spec().Paused, Lost: p.Progress.Lost, LostPending: p.Overtaken, MemoryBytes: p.Memory.Bytes,
+		}
+		if c := p.Counts; c != nil {
+			m.Late, m.Skipped = c.Late, c.Skipped
+		}
+		s.Pipelines = append(s.Pipelines, m)
 	}
 	return err
 }

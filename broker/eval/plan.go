@@ -2,6 +2,8 @@ package eval
 
 import (
 	"encoding/json"
+	"reflect"
+	"slices"
 	"strings"
 
 	"ayder/broker/problem"
@@ -15,6 +17,16 @@ type Definition struct {
 	IntoPartition uint32          `json:"into_partition"`
 	Query         json.RawMessage `json:"query,omitempty"`
 	Join          json.RawMessage `json:"join,omitempty"`
+
+	DeadLetterTopic string `json:"dead_letter_topic,omitempty"`
+}
+
+// Outputs are the topics that the pipeline writes to.
+func (d *Definition) Outputs() []string {
+	if d.DeadLetterTopic == "" {
+		return []string{d.Into}
+	}
+	return []string{d.Into, d.DeadLetterTopic}
 }
 
 // Plan is a definition that was parsed.
@@ -31,8 +43,12 @@ func NewPlan(env *Env, d Definition) (*Plan, error) {
 		return nil, err
 	}
 	for _, s := range p.Sources() {
-		if s.ToOffset != nil {
-			return nil, problem.BadQuery.With("to_offset applies only to queries and joins: a pipeline has no end")
+		const endless = "%s applies only to queries and joins: a pipeline has no end"
+		switch {
+		case s.ToOffset != nil:
+			return nil, problem.BadQuery.With(endless, "to_offset")
+		case s.ToTsMs != nil:
+			return nil, problem.BadQuery.With(endless, "to_ts_ms")
 		}
 	}
 	_, err := p.operator(env.schemaByID)
@@ -105,6 +121,81 @@ func (p *Plan) NewOption() string {
 		}
 	}
 	return ""
+}
+
+// journalOptions are the members of sources and windows that were introduced in the same version as journals.
+var journalOptions = []string{
+	"pattern", "topic_field", "start", "from_ts_ms", "to_ts_ms", "idle_timeout_ms", "max_ahead_ms",
+}
+
+// JournalOption names an option of the plan that was introduced in the same version as journals, or returns "". It goes
+// by the text, because an older leader refuses a member that it does not know, even a null.
+func (p *Plan) JournalOption() string {
+	if p.DeadLetterTopic != "" {
+		return "dead_letter_topic"
+	}
+	var parts struct{ Source, Left, Right, Window map[string]json.RawMessage }
+	_ = json.Unmarshal(p.request(), &parts) // it has been parsed
+	for _, name := range journalOptions {
+		if parts.Source[name] != nil || parts.Left[name] != nil || parts.Right[name] != nil ||
+			parts.Window[name] != nil {
+			return name
+		}
+	}
+	return ""
+}
+
+func (p *Plan) request() []byte {
+	if p.Query != nil {
+		return p.Query
+	}
+	return p.Join
+}
+
+// CanContinue refuses a plan that cannot go on from the positions of old.
+func (p *Plan) CanContinue(old *Plan) error {
+	const stays = "%s cannot be changed; create another pipeline, or delete this one first"
+	switch {
+	case p.Into != old.Into || p.IntoPartition != old.IntoPartition:
+		return problem.PipelineConflict.With(stays, "the output")
+	case !slices.EqualFunc(p.Sources(), old.Sources(), readsSame):
+		return problem.PipelineConflict.With(stays, "the input")
+	case !slices.EqualFunc(p.Sources(), old.Sources(), keepsStart):
+		return problem.PipelineConflict.With(stays, "where reading starts")
+	}
+	return nil
+}
+
+func readsSame(s, old *query.Source) bool {
+	return s.Topic == old.Topic && s.Pattern == old.Pattern && reflect.DeepEqual(s.Partition, old.Partition)
+}
+
+// keepsStart reports whether s names the same start as old, or none.
+func keepsStart(s, old *query.Source) bool {
+	start := func(s *query.Source) query.Source {
+		return query.Source{Group: s.Group, Offset: s.Offset, Offsets: s.Offsets, FromTsMs: s.FromTsMs, Start: s.Start}
+	}
+	return reflect.ValueOf(start(s)).IsZero() || reflect.DeepEqual(start(s), start(old))
+}
+
+// CanKeep refuses a plan in which the open windows of old would mean something else. It compiles both.
+func (p *Plan) CanKeep(env *Env, old *Plan) error {
+	if !old.Remembers() {
+		return nil
+	}
+	op, err := p.operator(env.schemaByID)
+	if err != nil {
+		return err
+	}
+	before, err := old.operator(env.schemaByID)
+	if err == nil {
+		err = op.CanAdopt(before)
+	}
+	if err != nil {
+		return problem.PipelineConflict.With(`the open windows cannot be kept: %v; `+
+			`to drop them without writing their rows, set open_windows to "discard"`, err)
+	}
+	return nil
 }
 
 // operator makes what runs it.

@@ -46,6 +46,7 @@ var (
 	UnknownLink      = fromState("unknown_link", "The link does not exist")
 	LinkConflict     = fromState("link_conflict", "The link cannot be changed like that now; the message says why")
 	PipelineExists   = fromState("pipeline_exists", "The pipeline exists with a different definition")
+	PipelineConflict = fromState("pipeline_conflict", "The pipeline cannot be changed like that; the message says why")
 	UnknownTopic     = fromState("unknown_topic", "The topic does not exist")
 	UnknownPartition = fromState("unknown_partition", "The topic has no such partition")
 	UnknownGroup     = fromState("unknown_group", "The group has no committed offsets and no members")

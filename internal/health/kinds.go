@@ -55,6 +55,11 @@ const (
 	Move           Kind = "move"
 	MixedVersions  Kind = "mixed_versions"
 	Unchecked      Kind = "unchecked"
+
+	PipelineLoss        Kind = "pipeline_loss"
+	PipelineMemory      Kind = "pipeline_memory"
+	PipelineRights      Kind = "pipeline_rights"
+	PipelineDeadLetters Kind = "pipeline_dead_letters"
 )
 
 // Scope says whether a kind of problem counts for those who ask only about the nodes.
@@ -104,11 +109,16 @@ var Kinds = []KindInfo{
 	{Clock, Warning, ScopeNodes, true},
 	{Runner, Warning, ScopeOther, false},
 	{Pipeline, Warning, ScopeOther, false},
+	{PipelineLoss, Warning, ScopeOther, false},
+	{PipelineMemory, Warning, ScopeOther, false},
+	{PipelineRights, Warning, ScopeOther, false},
 	{RepeatedCommit, Warning, ScopeOther, false},
 	{Link, Notice, ScopeOther, false},     // it goes on, and its warning may be about the past
 	{HandOver, Notice, ScopeOther, false}, // a member may take as long as it likes for a record
 	{GroupFull, Warning, ScopeOther, false},
 	{GroupLoss, Warning, ScopeOther, false},
+	// The user has expected these messages, and they are kept.
+	{PipelineDeadLetters, Notice, ScopeOther, false},
 	// Anybody who reaches the port can cause this one.
 	{WritesRefused, Notice, ScopeOther, false},
 	{GroupAtRisk, Notice, ScopeOther, false},  // every new group that begins at the oldest message is, for a moment

@@ -231,6 +231,24 @@ var families = []family{
 		func(p *Pipeline) float64 { return float64(p.Rows) }),
 	perPipeline("pipeline_failed", "Whether the pipeline has failed (1) or not (0).",
 		func(p *Pipeline) float64 { return flag(p.State == "failed") }),
+	perPipeline("pipeline_waiting", "Whether it is held up, as by a lack of memory (1); only the leader knows.",
+		func(p *Pipeline) float64 { return flag(p.HeldUp) }),
+	perPipeline("pipeline_paused", "Whether the pipeline is paused (1) or not (0).",
+		func(p *Pipeline) float64 { return flag(p.Paused) }),
+	perPipeline("pipeline_late_messages_total", "Messages that came after their windows had closed.",
+		func(p *Pipeline) float64 { return float64(p.Late) }),
+	perPipeline("pipeline_skipped_messages_total", "Messages that the pipeline could not decode, or that had no time.",
+		func(p *Pipeline) float64 { return float64(p.Skipped) }),
+	perPipeline("pipeline_lost_messages_total", "Messages that were deleted before the pipeline read them.",
+		func(p *Pipeline) float64 { return float64(p.Lost) }),
+	perPipeline("pipeline_lost_pending_messages", "Deleted messages that will count as lost when it reads on.",
+		func(p *Pipeline) float64 { return float64(p.LostPending) }),
+	perPipeline("pipeline_memory_bytes", "Memory that the pipeline's state takes on this node.",
+		func(p *Pipeline) float64 { return float64(p.MemoryBytes) }),
+	gauge("pipelines_memory_bytes", "Memory that the states of all pipelines have reserved.",
+		func(s *Sample) float64 { return float64(s.PipelineMemory) }),
+	gauge("pipelines_memory_limit_bytes", "The most that they may reserve.",
+		func(s *Sample) float64 { return float64(s.PipelineMemoryLimit) }),
 
 	perQueueGroup("waiting", "Messages waiting for a worker.",
 		func(q *QueueGroup) float64 { return float64(q.Waiting) }),
@@ -467,9 +485,13 @@ func perRunner(name, help string, typ prometheus.ValueType, read func(*Runner) f
 }
 
 func perPipeline(name, help string, read func(*Pipeline) float64) family {
+	kind := prometheus.GaugeValue
+	if strings.HasSuffix(name, "_total") {
+		kind = prometheus.CounterValue
+	}
 	return labelled(name, help, func(s *Sample, out *series) {
 		for i := range s.Pipelines {
-			out.add(prometheus.GaugeValue, read(&s.Pipelines[i]), s.Pipelines[i].Name)
+			out.add(kind, read(&s.Pipelines[i]), s.Pipelines[i].Name)
 		}
 	}, "pipeline")
 }

@@ -74,9 +74,11 @@ type Sample struct {
 	ResponseMemory ResponseMemory
 
 	Pipelines []Pipeline // those that are shown
-	Runners   []Runner   // likewise; only the leader has any
-	Links     []Link     // likewise
-	Edges     []Edge     // likewise
+
+	PipelineMemory, PipelineMemoryLimit int64
+	Runners                             []Runner // likewise; only the leader has any
+	Links                               []Link   // likewise
+	Edges                               []Edge   // likewise
 
 	EdgesByState map[string]int // with those that are not shown
 
@@ -203,9 +205,13 @@ type Runner struct {
 // Pipeline is how far a query that runs continuously has come.
 type Pipeline struct {
 	Name  string
-	State string // waiting, running or failed
+	State string // waiting, running, paused or failed
 	Lag   uint64 // messages that it has not read
 	Rows  uint64 // that it has written
+
+	HeldUp, Paused                   bool
+	Late, Skipped, Lost, LostPending uint64 // messages
+	MemoryBytes                      int64
 }
 
 // QueueGroup is where the messages of a queue group are, and what has happened to them since it was created.

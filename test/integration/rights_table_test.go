@@ -173,6 +173,11 @@ var httpRights = []expectation{
 	route("read+write+admin", `POST /broker/pipelines {"name":"{pipeline}","join":`+joined+`,"into":"{topic3}"}`),
 	route("read+write+admin", `POST /broker/pipelines {"name":"{newName}","into":"{topic2}-new",`+
 		`"query":{"source":{"topic":"{topic}","group":"{group}"}}}`),
+	route("read+write+admin", `POST /broker/pipelines {"name":"{newName}","into":"{topic2}-new",`+
+		`"query":{"source":{"pattern":"{topic}*"}},"dead_letter_topic":"{topic3}-new"}`),
+	route("read+write+admin", `PUT /broker/pipelines/{pipeline} {"join":`+joined+`,"into":"{topic3}"}`),
+	route("admin", `POST /broker/pipelines/{pipeline}/pause`),
+	route("admin", `POST /broker/pipelines/{pipeline}/resume`),
 	route("read", `GET /broker/pipelines`, listing),
 	route("read", `GET /broker/pipelines/{pipeline}`),
 	route("admin", `DELETE /broker/pipelines/{pipeline}`),

@@ -162,6 +162,8 @@ func TestRoutesRefuseTwoClustersByName(t *testing.T) {
 		for _, request := range []string{
 			`POST /broker/join {"left":{"topic":"shop.t"},"right":{"topic":"metrics.x"}}`,
 			`POST /broker/pipelines {"name":"shop.p","query":{"source":{"topic":"shop.t"}},"into":"metrics.x"}`,
+			`POST /broker/pipelines {"name":"shop.p","into":"shop.u","dead_letter_topic":"metrics.x"}`,
+			`PUT /broker/pipelines/shop.p {"into":"shop.u","dead_letter_topic":"metrics.x"}`,
 			`POST /broker/pipelines {"name":"metrics.x","query":{"source":{"topic":"shop.t"}},"into":"shop.u"}`,
 			`POST /broker/atomic {"ops":[{"produce":{"topic":"shop.u","value":1}},` +
 				`{"put":{"namespace":"metrics.x","key":"k","value":1}}]}`,

@@ -62,6 +62,7 @@ func metricsThatThereAre(t *testing.T) map[string]bool {
 	if r, err := c.Post("/broker/queues/t/g/take", nil); err != nil || r.Status != 200 {
 		t.Fatal(&r, err)
 	}
+	c.MustDo(t, "POST", "/broker/pipelines", `{"name":"p","query":{"source":{"topic":"t"}},"into":"rows"}`)
 	c.MustDo(t, "POST", "/broker/topics", `{"name":"small","partitions":1,"max_bytes":100000}`)
 	for range 18 {
 		c.MustProduce(t, "small", 0, make([]byte, 5000))

@@ -171,6 +171,17 @@ var singleCalls = []documentCall{
 	{200, "GET", "/broker/pipelines/p?consistency=leader", "", ""},
 	{200, "GET", "/broker/pipelines/j", "", ""},
 	{404, "GET", "/broker/pipelines/none", "", ""},
+	{200, "POST", "/broker/pipelines/p/pause", "", ""},
+	{200, "GET", "/broker/pipelines/p", "", ""},
+	{409, "POST", "/broker/pipelines/p/resume", `{"skip_message":true}`, ""},
+	{200, "POST", "/broker/pipelines/p/resume", `{"skip_message":false}`, ""},
+	{409, "PUT", "/broker/pipelines/p", `{"query":{"source":{"topic":"t"}},"into":"rows"}`, ""},
+	{
+		200, "PUT", "/broker/pipelines/p",
+		`{"name":"p","query":{"source":{"topic":"t"}},"into":"rows","into_partition":1,` +
+			`"dead_letter_topic":"rows.dead","open_windows":"discard"}`, "",
+	},
+	{200, "GET", "/broker/pipelines/p", "", ""},
 	{200, "DELETE", "/broker/pipelines/j", "", ""},
 	{404, "DELETE", "/broker/pipelines/j", "", ""},
 	{200, "POST", "/broker/commit", `{"topic":"t","group":"g","partition":0,"offset":1}`, ""},
@@ -440,6 +451,11 @@ func (d *documentTest) skips() {
 		d.call(documentCall{200, "GET", "/broker/pipelines/s", "", ""})
 		d.call(documentCall{200, "DELETE", "/broker/pipelines/s", "", ""})
 	}
+	d.call(documentCall{201, "POST", "/broker/topics", `{"name":"bad-table","compact":true}`, ""})
+	d.call(documentCall{201, "POST", "/broker/pipelines", `{"name":"s","into":"skips",` +
+		`"query":{"source":{"pattern":"bad-*"}},"dead_letter_topic":"skips.dead"}`, ""})
+	d.call(documentCall{200, "GET", "/broker/pipelines/s", "", ""})
+	d.call(documentCall{200, "DELETE", "/broker/pipelines/s", "", ""})
 }
 
 // slowLog has a write arrive slowly, beside housekeeping.

@@ -1,0 +1,139 @@
+package plain
+
+import (
+	"cmp"
+	"fmt"
+
+	"ayder/broker"
+	"ayder/broker/eval"
+	"ayder/internal/auth"
+	"ayder/internal/health"
+	"ayder/raftlog"
+)
+
+func (r *Request) addPipelines(l *health.List, stopped []broker.StoppedPipeline) {
+	for _, p := range stopped {
+		if r.CanSee(p.Pipeline) {
+			l.Add(stoppedProblem(&p))
+		}
+	}
+}
+
+func stoppedProblem(p *broker.StoppedPipeline) health.Problem {
+	name, state := p.Spec().Name, "is held up"
+	if p.Failed() {
+		state = "has failed"
+	}
+	advice := "remove the cause; the pipeline then goes on by itself"
+	switch {
+	case p.LostTopic:
+		advice = "create the topic and then the pipeline again, or delete the pipeline"
+	case p.LostDeadTopic:
+		advice = "repeat the pipeline's creation, or give it another dead_letter_topic (ayder pipeline replace)"
+	case p.Failed() && p.CanSkip:
+		advice = "go on without that message (ayder pipeline resume " + name + " --skip-message), or change the " +
+			"definition (ayder pipeline replace)"
+	case p.Failed():
+		advice = "remove the cause and run ayder pipeline resume " + name + ", or change the definition " +
+			"(ayder pipeline replace)"
+	case p.Memory.Wanted > 0:
+		advice = memoryAdvice(p.Memory) + "; it goes on by itself when there is room"
+	}
+	return health.Problem{
+		Kind: health.Pipeline, Subject: name, Advice: advice,
+		Reason: fmt.Sprintf("the pipeline %s %s: %s", name, state, p.Reason),
+	}
+}
+
+func memoryAdvice(m eval.MemoryUse) string {
+	others := "other pipelines"
+	if m.OfTenant {
+		others = "other pipelines of its tenant"
+	}
+	return "raise --memory-limit, delete " + others + ", or give it fewer groups or shorter windows " +
+		"(ayder pipeline replace)"
+}
+
+func (r *Request) addPipelineWarnings(l *health.List) {
+	found := r.Server.checks.losses.pipelines.Load()
+	if found == nil {
+		return
+	}
+	for _, w := range *found {
+		if r.Engine.PipelineByID(w.ID()) == nil || !r.CanSee(w.Pipeline) {
+			continue
+		}
+		for _, p := range pipelineWarnings(&w) {
+			l.Add(p)
+		}
+	}
+}
+
+func pipelineWarnings(w *broker.PipelineWarning) (all []health.Problem) {
+	name := w.Spec().Name
+	add := func(kind health.Kind, advice, format string, args ...any) {
+		reason := "the pipeline " + name + " " + fmt.Sprintf(format, args...)
+		all = append(all, health.Problem{Kind: kind, Subject: name, Reason: reason, Advice: advice})
+	}
+	dropped, keep := health.PipelineLoss, "; dead_letter_topic keeps such messages"
+	if w.Spec().DeadLetters.Topic != 0 {
+		dropped, keep = health.PipelineDeadLetters, "; they are in its dead-letter topic"
+	}
+	if w.Late > 0 {
+		add(dropped, "raise window.allowed_lateness_ms (ayder pipeline replace), or check the producers' clocks"+keep,
+			"has left out messages that came after their windows had closed: %d in all", w.Late)
+	}
+	if w.Skipped > 0 {
+		first := ""
+		if why := cmp.Or(w.Counts.FirstSkipped[0].Reason, w.Counts.FirstSkipped[1].Reason); why != "" {
+			first = "; the first: " + why
+		}
+		add(dropped, "fix the producer, or the pipeline's decode or window.ts_field (ayder pipeline replace)"+keep,
+			"has skipped messages that it could not use: %d in all%s", w.Skipped, first)
+	}
+	if w.Lost > 0 {
+		add(health.PipelineLoss, lossAdvice(w), "has lost messages that were deleted before it read them: %d in all",
+			w.Lost)
+	}
+	if m := w.Memory; m.NearLimit && !w.Spec().Paused {
+		of := "the memory for pipelines"
+		if m.OfTenant {
+			of = "its tenant's share of the memory for pipelines"
+		}
+		add(health.PipelineMemory, memoryAdvice(m),
+			"may soon have to wait: it takes %.1f MiB, and %.1f MiB of %s are left",
+			float64(m.Bytes)/(1<<20), float64(max(m.Room-m.Bytes, 0))/(1<<20), of)
+	}
+	return all
+}
+
+func lossAdvice(w *broker.PipelineWarning) string {
+	const keep = "keep messages longer (ayder topic retention)"
+	switch {
+	case w.Spec().Paused:
+		return "resume it (ayder pipeline resume " + w.Spec().Name + "), or " + keep
+	case len(w.Spec().Inputs) > 1:
+		return keep + "; if the join waits for a quiet side, set window.idle_timeout_ms (ayder pipeline replace)"
+	}
+	return keep + "; ayder pipeline describe shows its lag, and what it waits for"
+}
+
+// addUnauthorizedPipelines only reports them: to stop one would break the programs that read its rows.
+func (r *Request) addUnauthorizedPipelines(l *health.List) {
+	if r.Server.Broker.Status().Role != raftlog.RoleLeader {
+		return
+	}
+	for _, p := range r.UnauthorizedPipelines() {
+		name, token := p.Spec().Name, "the token"
+		if !r.As(auth.Admin).HasPrefix() {
+			token += " " + p.Spec().Creator.Token
+		}
+		l.Add(health.Problem{
+			Kind: health.PipelineRights, Subject: name,
+			Reason: fmt.Sprintf("the pipeline %s still reads its input, but %s that defined it was removed, has "+
+				"expired, or may no longer read that input", name, token),
+			Advice: "pause or delete the pipeline; to keep it, give the right back, or put its definition again " +
+				"with a token that has the right (ayder pipeline replace)",
+		})
+	}
+}

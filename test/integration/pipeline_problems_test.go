@@ -1,0 +1,125 @@
+package integration
+
+import (
+	"strings"
+	"testing"
+
+	"ayder/server/servertest"
+	"ayder/test/testkit"
+)
+
+// awaitText repeats a request until its response has all of the texts.
+func (c bearer) awaitText(request string, texts ...string) {
+	c.t.Helper()
+	for _, text := range texts {
+		body := ""
+		if !testkit.Within(testkit.HangGuard, func() bool {
+			body = c.expect(200, request)
+			return strings.Contains(body, text)
+		}) {
+			c.t.Fatalf("%s: %.3000s, want %s", request, body, text)
+		}
+	}
+}
+
+// startForPipelines starts a server that has these topics, with one partition each.
+func startForPipelines(t *testing.T, topics ...string) (*servertest.Server, bearer) {
+	t.Parallel()
+	s := servertest.Start(t, servertest.Options{Env: []string{"AYDER_BEARER_TOKENS=dev:other@read/other."}})
+	c := connectWith(t, s.Addr, "dev")
+	for _, topic := range topics {
+		c.expect(201, `POST /broker/topics {"name":"`+topic+`","partitions":1}`)
+	}
+	return s, c
+}
+
+func TestMessagesThatAPipelineDropsAreReported(t *testing.T) {
+	s, c := startForPipelines(t, "in")
+	const counts = `"query":{"source":{"topic":"in"},"window":{"size_ms":1000,"ts_field":"at"},` +
+		`"aggregate":{"measures":[{"op":"count"}]}}}`
+	c.expect(201, `POST /broker/pipelines {"name":"drops","into":"a",`+counts)
+	c.expect(201, `POST /broker/pipelines {"name":"keeps","into":"b","dead_letter_topic":"b.dead",`+counts)
+	c.expect(200, `POST /broker/topics/in/produce {"at":90000}`)
+	for _, name := range []string{"drops", "keeps"} {
+		c.awaitText("GET /broker/pipelines/"+name, `"scanned":1`, `"watermark_ms":90000`)
+	}
+	awaitProblems(t, s.Addr)
+	for _, message := range []string{`{"at":1}`, `{"at":2}`, `text`} {
+		c.expect(200, "POST /broker/topics/in/produce "+message)
+	}
+	const late = " has left out messages that came after their windows had closed: 2 in all"
+	const skipped = " has skipped messages that it could not use: 1 in all; the first: "
+	awaitProblems(t, s.Addr,
+		"pipeline_loss single the pipeline drops"+late, "pipeline_loss single the pipeline drops"+skipped,
+		"pipeline_dead_letters single the pipeline keeps"+late,
+		"pipeline_dead_letters single the pipeline keeps"+skipped)
+	c.awaitText("GET /admin/problems", "allowed_lateness_ms", "dead_letter_topic")
+	c.awaitText("GET /metrics", `ayder_pipeline_late_messages_total{pipeline="drops"} 2`,
+		`ayder_pipeline_skipped_messages_total{pipeline="drops"} 1`, "ayder_pipeline_lost_messages_total counter")
+	connectWith(t, s.Addr, "other").expectText(200, "GET /admin/problems", `"healthy":true`)
+	if n := strings.Count(s.Log(), "pipeline=drops"); n != 1 {
+		t.Errorf("%d warnings in the log, want one a minute:\n%s", n, s.Log())
+	}
+	c.expect(200, "DELETE /broker/pipelines/drops")
+	c.awaitText("GET /admin/problems", `"healthy":true`)
+}
+
+func TestWhatAPipelineDropsInItsFirstStepIsReported(t *testing.T) {
+	s, c := startForPipelines(t, "in")
+	c.expect(200, "POST /broker/topics/in/produce text")
+	c.expect(201, `POST /broker/pipelines {"name":"p","into":"out","query":{"source":{"topic":"in"}}}`)
+	awaitProblems(t, s.Addr, "pipeline_loss single the pipeline p has skipped messages")
+}
+
+func TestAPipelineGoesOnWhenItsDeadLetterTopicIsBack(t *testing.T) {
+	s, c := startForPipelines(t, "in")
+	const create = `POST /broker/pipelines {"name":"p","into":"out","dead_letter_topic":"bad",` +
+		`"query":{"source":{"topic":"in"}}}`
+	c.expect(201, create)
+	c.expect(200, "POST /broker/topics/in/produce {}")
+	c.awaitText("GET /broker/pipelines/p", `"rows":1`)
+	c.expect(200, "DELETE /broker/topics/bad")
+	c.expect(200, "POST /broker/topics/in/produce text")
+	c.awaitText("GET /admin/problems", "repeat the pipeline's creation")
+	c.expect(200, create)
+	c.awaitText("GET /broker/consume/bad/g/0", `"value":"text"`)
+	c.awaitText("GET /broker/pipelines/p", `"rows":1`, `"state":"running"`)
+	awaitProblems(t, s.Addr, "pipeline_dead_letters single the pipeline p has skipped messages")
+}
+
+func TestAPausedPipelineIsAProblemOnlyIfItLosesMessages(t *testing.T) {
+	s, c := startForPipelines(t, "in")
+	const p = " /broker/pipelines/p"
+	c.expect(201, `POST /broker/pipelines {"name":"p","into":"out","query":{"source":{"topic":"in"}}}`)
+	c.expect(200, "POST"+p+"/pause")
+	c.awaitText("GET"+p, `"state":"paused"`)
+	for range 3 {
+		c.expect(200, "POST /broker/topics/in/produce {}")
+	}
+	awaitProblems(t, s.Addr)
+	c.awaitText("GET /metrics", `ayder_pipeline_paused{pipeline="p"} 1`, `ayder_pipeline_waiting{pipeline="p"} 0`)
+
+	c.expect(200, `POST /broker/delete-before {"topic":"in","partition":0,"before_offset":2}`)
+	const lost = "pipeline_loss single the pipeline p has lost messages that were deleted before it read them: 2 in all"
+	awaitProblems(t, s.Addr, lost)
+	c.awaitText("GET /admin/problems", "ayder pipeline resume p")
+	c.awaitText("GET /metrics", `ayder_pipeline_lost_pending_messages{pipeline="p"} 2`)
+
+	c.expect(200, "POST"+p+"/resume")
+	c.awaitText("GET"+p, `"rows":1`, `"lost":2,"lost_pending":0`)
+	awaitProblems(t, s.Addr, lost)
+	c.awaitText("GET /metrics", `ayder_pipeline_lost_messages_total{pipeline="p"} 2`)
+}
+
+func TestTheDescriptionOfAPatternIsBounded(t *testing.T) {
+	_, c := startForPipelines(t, "in.z")
+	c.expect(201, `POST /broker/topics {"name":"in.wide","partitions":150}`)
+	c.expect(201, `POST /broker/topics {"name":"in.table","compact":true}`)
+	c.expect(201, `POST /broker/pipelines {"name":"p","into":"in.rows","query":{"source":{"pattern":"in.*"}}}`)
+	c.expect(200, "POST /broker/pipelines/p/pause")
+	c.awaitText("GET /broker/pipelines/p", `"state":"paused"`)
+	c.expect(200, "POST /broker/topics/in.z/produce {}")
+	c.awaitText("GET /broker/pipelines/p", `"positions":[{"side":"source","topic":"in.z",`,
+		`"positions_omitted":51`, `"ignored":[{"topic":"in.table","reason":"`)
+	c.awaitText("GET /broker/topics/in.z/move", "pipeline p reads it through a pattern")
+}
