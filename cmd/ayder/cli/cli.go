@@ -48,8 +48,8 @@ func commands() []command {
 	for _, part := range [][]command{
 		searchCommands, streamCommands, ticketCommands, atomicCommands, benchCommands,
 		topicCommands, produceCommands, consumeCommands, groupCommands, kvCommands, healthCommands, queryCommands,
-		queueCommands, workCommands, pushCommands, backupCommands, eraseCommands, clusterCommands, scheduleCommands,
-		linkCommands, routeCommands, tokenCommands,
+		pipelineCommands, queueCommands, workCommands, pushCommands, backupCommands, eraseCommands, clusterCommands,
+		scheduleCommands, linkCommands, routeCommands, tokenCommands,
 	} {
 		all = append(all, part...)
 	}

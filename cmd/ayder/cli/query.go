@@ -3,7 +3,6 @@ package cli
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -37,19 +36,6 @@ var queryCommands = []command{
 	},
 	{name: "schema get", args: "ID", count: [2]int{1, 1}, help: "Show a schema's text", build: schemaGet},
 	{name: "schema list", count: [2]int{0, 0}, help: "List the schemas", build: schemaList},
-	{
-		name: "pipeline create", args: "FILE|-", count: [2]int{1, 1}, build: pipelineCreate,
-		help: "Run a query or join continuously; FILE is the request's JSON",
-	},
-	{name: "pipeline list", count: [2]int{0, 0}, help: "List the pipelines", build: pipelineList},
-	{
-		name: "pipeline describe", args: "PIPELINE", count: [2]int{1, 1}, build: pipelineDescribe,
-		help: "Show a pipeline, its state and its lag",
-	},
-	{
-		name: "pipeline delete", args: "PIPELINE", count: [2]int{1, 1}, build: pipelineDelete,
-		help: "Delete a pipeline, keeping the rows it has written",
-	},
 }
 
 // readFile reads a file, or standard input where it is called "-".
@@ -275,39 +261,5 @@ func schemaList(*pflag.FlagSet) func(*session, []string) error {
 			rows = append(rows, fmt.Sprintf("%d\t%s\t%s\t%s", sc.ID, sc.Type, sc.Message, strings.Join(versions, ", ")))
 		}
 		return s.table("ID\tTYPE\tMESSAGE\tSUBJECTS", rows)
-	}
-}
-
-func pipelineCreate(*pflag.FlagSet) func(*session, []string) error {
-	return func(s *session, args []string) error {
-		body, err := s.readJSON(args[0])
-		if err != nil {
-			return err
-		}
-		// the same again is no other
-		return s.printAnswer(call{method: http.MethodPost, path: "/broker/pipelines", body: body, repeat: true})
-	}
-}
-
-var pipelineList = listing{view: view{"pipelines", "name state lag rows reason"}, whole: true}.build
-
-func pipelineDescribe(*pflag.FlagSet) func(*session, []string) error {
-	return func(s *session, args []string) error {
-		var counts unusable
-		body, _, err := s.client.do(s.ctx, getCall("/broker/pipelines/"+segment(args[0]), nil))
-		if err = cmp.Or(err, decode(body, &counts)); err != nil {
-			return err
-		}
-		s.noteUnusable(counts)
-		return s.showAnswer(body,
-			view{"", "name state lag rows scanned skipped late lost reason"},
-			view{"positions", "side topic partition offset end"},
-			view{"", "spec"})
-	}
-}
-
-func pipelineDelete(*pflag.FlagSet) func(*session, []string) error {
-	return func(s *session, args []string) error {
-		return s.printAnswer(call{method: http.MethodDelete, path: "/broker/pipelines/" + segment(args[0])})
 	}
 }
