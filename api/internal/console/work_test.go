@@ -224,6 +224,30 @@ func TestQueriesAndPipelines(t *testing.T) {
 	p.mustBeClean()
 }
 
+func TestOperatingAPipeline(t *testing.T) {
+	p, s := newTab(t), server(t)
+	shop(t, s)
+	post(t, s, "/broker/topics", `{"name":"order-table","compact":true}`)
+	const counts = `{"source":{"pattern":"order*"},"window":{"size_ms":%d},"aggregate":{"measures":[{"op":"count"}]}}`
+	post(t, s, "/broker/pipelines", `{"name":"p","into":"counts","query":`+fmt.Sprintf(counts, 1000)+`}`)
+	p.open(s.Addr, "dev", "#/pipelines/p")
+	p.column("Ignored topics", 0, "order-table")
+	p.press("Pause")
+	p.press("Pause the pipeline")
+	p.sees("Pipeline p is paused.")
+	p.press("Change")
+	p.fill("The query", fmt.Sprintf(counts, 2000))
+	p.press("Replace the definition")
+	p.sees("the open windows cannot be kept")
+	p.fill("Open windows", "discard")
+	p.press("Replace the definition")
+	p.sees(`"size_ms": 2000`)
+	p.press("Resume")
+	p.press("Resume the pipeline")
+	p.sees("running")
+	p.mustBeClean()
+}
+
 func TestSchemas(t *testing.T) {
 	p, s := newTab(t), server(t)
 	p.open(s.Addr, "dev", "#/schemas")

@@ -1,14 +1,14 @@
 // Pipelines: queries and joins that keep running.
 
-import { h, text, Table } from './dom.js';
+import { field, h, select, text, Table } from './dom.js';
 import { address, call, get } from './api.js';
 import { Notice, poll } from './poll.js';
-import { confirm } from './dialog.js';
+import { confirm, form } from './dialog.js';
 import { button, crumb, Facts, head, link, linkButton, panel, stateBadge, Tile, tileRow } from './parts.js';
 import { layOut } from './bytes.js';
-import { bytes, count, countOrUnknown, plural, wrongTypes } from './format.js';
+import { bytes, count, countOrUnknown, dateTime, plural, wrongTypes } from './format.js';
 
-const states = { running: 'good', waiting: 'warn', failed: 'bad' };
+const states = { running: 'good', waiting: 'warn', paused: 'warn', failed: 'bad' };
 
 export async function show(context) {
   return context.args[1] ? showPipeline(context, context.args[1]) : showList(context);
@@ -17,11 +17,13 @@ export async function show(context) {
 // trouble is what has gone wrong with a pipeline, in sentences.
 function trouble(p) {
   const first = p.first_skipped ?? p.left_first_skipped ?? p.right_first_skipped;
+  const lost = p.lost + (p.lost_pending ?? 0);
   return [
-    p.reason && `It ${p.state === 'failed' ? 'has failed' : 'waits'}: ${p.reason}.`,
-    p.skipped > 0 && `It skipped ${plural(p.skipped, 'message')}${first ? `, first offset ${first.offset} of partition ${first.partition}: ${first.reason}` : ''}.`,
+    p.reason && p.state !== 'paused' && `It ${p.state === 'failed' ? 'has failed' : 'waits'}: ${p.reason}.`,
+    p.skipped > 0 && `It skipped ${plural(p.skipped, 'message')}${first ? `, first offset ${first.offset} of partition ${first.partition}${first.topic ? ` of ${first.topic}` : ''}: ${first.reason}` : ''}.`,
     ...wrongTypes(p),
-    p.lost > 0 && `Deleted before it could read them: ${plural(p.lost, 'message')}.`,
+    p.late > 0 && `Too late for their windows: ${plural(p.late, 'message')}.`,
+    lost > 0 && `Deleted before it could read them: ${plural(lost, 'message')}.`,
   ].filter(Boolean).join(' ');
 }
 
@@ -51,23 +53,82 @@ async function showPipeline({ main, signal, say }, name) {
     { name: 'Partition', num: true, text: (p) => String(p.partition) },
     { name: 'Read up to', num: true, text: (p) => count(p.offset) },
     { name: 'End', num: true, text: (p) => count(p.end) },
-  ], (p) => `${p.side} ${p.partition}`, 'It has nothing to read.');
-  main.append(crumb('Pipelines', '#/pipelines'), head(name, output, button('Delete', () => remove(name, say), 'danger')), notice.node, errors,
-    tileRow(tiles), panel('Definition', definition, facts.node), panel('Positions', positions.node));
+  ], (p) => `${p.side} ${p.topic} ${p.partition}`, 'It has nothing to read.');
+  const ignored = new Table('Ignored topics', [
+    { name: 'Topic', node: (t) => link('topics', t.topic) },
+    { name: 'Reason', text: (t) => t.reason },
+  ], (t) => t.topic, '');
+  const omitted = h('p', { class: 'note' }), ignoredOmitted = h('p', { class: 'note' });
+  const ignoredPanel = panel('Ignored topics', ignored.node, ignoredOmitted);
+  ignoredPanel.hidden = true;
+  const path = address`/broker/pipelines/${name}`;
+  let now;
+  const act = (change) => async () => {
+    const said = now && await change(path, now);
+    if (said) say(`Pipeline ${name} is ${said}.`);
+  };
+  const toggle = button('Pause', act((...args) => (isStopped(now) ? resume : pause)(...args)));
+  main.append(crumb('Pipelines', '#/pipelines'),
+    head(name, output, toggle, button('Change', act(replace)), button('Delete', () => remove(name, say), 'danger')), notice.node, errors,
+    tileRow(tiles), panel('Definition', definition, facts.node), panel('Positions', positions.node, omitted), ignoredPanel);
   poll(signal, notice, async () => {
-    const p = await get(address`/broker/pipelines/${name}`, { exact: true, signal });
-    tiles.state.set(p.state);
+    const p = now = await get(path, { exact: true, signal });
+    tiles.state.set(p.state, p.waiting_for ? `waiting for: ${p.waiting_for}` : '');
+    text(toggle, isStopped(p) ? 'Resume' : 'Pause');
     tiles.lag.set(count(p.lag), 'messages still to read');
     tiles.lag.spark.add(p.lag);
     tiles.rows.set(count(p.rows), `to ${p.spec.into}`);
     tiles.rows.spark.add(p.rows);
     text(errors, trouble(p));
     errors.hidden = !errors.textContent;
-    facts.update({ Read: countOrUnknown(p.scanned), Skipped: countOrUnknown(p.skipped), Late: countOrUnknown(p.late), 'Uncompressed state': bytes(p.state_bytes) });
+    facts.update({
+      Read: countOrUnknown(p.scanned), Skipped: countOrUnknown(p.skipped), Late: countOrUnknown(p.late),
+      'Dead letters': p.spec.dead_letter_topic ?? 'none', Watermark: p.watermark_ms == null ? 'none' : dateTime(p.watermark_ms),
+      Memory: bytes(p.memory_bytes ?? 0), 'Uncompressed state': bytes(p.state_bytes),
+    });
     text(definition, layOut(p.spec.query ?? p.spec.join));
     output.href = address`#/messages/${p.spec.into}`;
     positions.update(p.positions);
+    text(omitted, p.positions_omitted ? `These have the most lag. It also reads ${plural(p.positions_omitted, 'other partition')}.` : '');
+    ignored.update(p.ignored ?? []);
+    text(ignoredOmitted, p.ignored_omitted ? `It also ignores ${plural(p.ignored_omitted, 'other topic')}.` : '');
+    ignoredPanel.hidden = !p.ignored?.length;
   });
+}
+
+const isStopped = (p) => p.state === 'paused' || p.state === 'failed';
+
+async function pause(path) {
+  return await form({
+    title: 'Pause this pipeline?', action: 'Pause the pipeline',
+    content: [h('p', {}, 'It keeps its position and open windows. Messages wait in their topics, for as long as retention keeps them.')],
+    submit: () => call('POST', `${path}/pause`),
+  }) && 'paused';
+}
+
+async function resume(path, p) {
+  const skip = select({}, [['retry', 'Try it again'], ['skip', 'Skip it']]);
+  return await form({
+    title: 'Resume this pipeline?', action: 'Resume the pipeline',
+    content: [h('p', {}, 'It goes on from where it stopped.'), p.can_skip ? field('The message that has failed it', skip) : ''],
+    submit: () => call('POST', `${path}/resume`, { body: JSON.stringify({ skip_message: skip.value === 'skip' }) }),
+  }) && 'resumed';
+}
+
+async function replace(path, { spec }) {
+  const kind = spec.query ? 'query' : 'join';
+  const editor = h('textarea', { rows: 12, spellcheck: 'false', autocapitalize: 'off', required: true }, layOut(spec[kind]));
+  const windows = select({}, [['keep', 'Keep them'], ['discard', 'Discard them without writing their rows']]);
+  return await form({
+    title: 'Change this pipeline', action: 'Replace the definition',
+    content: [h('p', {}, 'It goes on from where it is, and repeats no rows. Its input must stay the same.'),
+      field(`The ${kind}`, editor), field('Open windows', windows)],
+    submit() {
+      JSON.parse(editor.value); // The text itself is sent, so that its numbers keep their digits.
+      const rest = JSON.stringify({ ...spec, [kind]: undefined, open_windows: windows.value });
+      return call('PUT', path, { body: `{"${kind}":${editor.value},${rest.slice(1)}` });
+    },
+  }) && 'changed';
 }
 
 async function remove(name, say) {
