@@ -151,6 +151,65 @@ groups:
           summary: "The {{ $labels.kind }} {{ $labels.name }} is failing"
           description: The command ayder runner list and the console give the reason.
 
+      - alert: AyderPipelineStopped
+        expr: max by (member_of, pipeline) (ayder_pipeline_failed + ayder_pipeline_waiting) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The pipeline {{ $labels.pipeline }} has failed, or is held up"
+          description: The command ayder doctor gives the reason, such as a lack of memory, and says what to do.
+
+      # Every node reports all pipelines; one that is not ready may report old lags.
+      - alert: AyderPipelineLags
+        expr: >-
+          max by (member_of, pipeline) (ayder_pipeline_lag_messages and on (job, instance) ayder_ready == 1) > 100000
+          and min by (member_of, pipeline) (deriv(ayder_pipeline_lag_messages[5m])) > 0
+          unless max by (member_of, pipeline) (ayder_pipeline_paused) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The pipeline {{ $labels.pipeline }} is {{ $value }} messages behind, and the lag is growing"
+          description: The command ayder pipeline describe says whether it waits for something. Retention may delete what it has not read.
+
+      # Only a new maximum counts, because a node that catches up repeats older counts.
+      - alert: AyderPipelineDropsMessages
+        expr: |
+          label_replace(
+            max by (member_of, pipeline) (ayder_pipeline_late_messages_total)
+            > (max by (member_of, pipeline) (max_over_time(ayder_pipeline_late_messages_total[1h] offset 1h))
+              or 0 * max by (member_of, pipeline) (ayder_pipeline_late_messages_total)),
+            "as", "late", "", "")
+          or label_replace(
+            max by (member_of, pipeline) (ayder_pipeline_skipped_messages_total)
+            > (max by (member_of, pipeline) (max_over_time(ayder_pipeline_skipped_messages_total[1h] offset 1h))
+              or 0 * max by (member_of, pipeline) (ayder_pipeline_skipped_messages_total)),
+            "as", "skipped", "", "")
+          or label_replace(
+            max by (member_of, pipeline) (ayder_pipeline_lost_messages_total)
+            > (max by (member_of, pipeline) (max_over_time(ayder_pipeline_lost_messages_total[1h] offset 1h))
+              or 0 * max by (member_of, pipeline) (ayder_pipeline_lost_messages_total)),
+            "as", "lost", "", "")
+        labels: {severity: warning}
+        annotations:
+          summary: "The pipeline {{ $labels.pipeline }} has dropped messages as {{ $labels.as }}: {{ $value }} in all"
+          description: They are in no row. The command ayder doctor names the option that helps.
+
+      - alert: AyderPipelineLosesInput
+        expr: max by (member_of, pipeline) (ayder_pipeline_lost_pending_messages and on (job, instance) ayder_ready == 1) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} messages were deleted while the pipeline {{ $labels.pipeline }} was not reading"
+          description: Resume it, or remove what holds it up, or keep messages longer.
+
+      - alert: AyderPipelineMemory
+        expr: ayder_pipelines_memory_bytes / ayder_pipelines_memory_limit_bytes >= 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The pipelines of {{ $labels.instance }} use {{ $value | humanizePercentage }} of their memory budget"
+          description: One that does not fit will wait. Raise --memory-limit, or give the largest fewer groups or shorter windows.
+
       - alert: AyderLinkLostMessages
         # After a restart a link shows no losses until it has had contact, so only a new maximum counts.
         expr: >-

@@ -18,6 +18,89 @@ tests:
               summary: The schedule nightly is failing
               description: The command ayder runner list and the console give the reason.
 
+  - name: a pipeline waits under one leader and fails under the next, and another waits for a moment
+    interval: 1m
+    input_series:
+      - {series: 'ayder_pipeline_waiting{instance="a",pipeline="sums"}', values: 0 1 1 1 0x5}
+      - {series: 'ayder_pipeline_failed{instance="a",pipeline="sums"}', values: 0x9}
+      - {series: 'ayder_pipeline_waiting{instance="b",pipeline="sums"}', values: 0x9}
+      - {series: 'ayder_pipeline_failed{instance="b",pipeline="sums"}', values: 0x3 1x5}
+      - {series: 'ayder_pipeline_waiting{instance="a",pipeline="copy"}', values: 0 1 0x7}
+      - {series: 'ayder_pipeline_failed{instance="a",pipeline="copy"}', values: 0x9}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: AyderPipelineStopped}
+      - eval_time: 7m
+        alertname: AyderPipelineStopped
+        exp_alerts:
+          - exp_labels: {severity: warning, pipeline: sums}
+            exp_annotations:
+              summary: The pipeline sums has failed, or is held up
+              description: The command ayder doctor gives the reason, such as a lack of memory, and says what to do.
+
+  - name: a pipeline falls behind, one catches up, and one is paused and loses messages
+    interval: 1m
+    input_series:
+      - {series: 'ayder_ready{instance="a"}', values: 1x10}
+      - {series: 'ayder_pipeline_lag_messages{instance="a",pipeline="slow"}', values: 200000+1000x10}
+      - {series: 'ayder_pipeline_lag_messages{instance="a",pipeline="new"}', values: 900000-1000x10}
+      - {series: 'ayder_pipeline_lag_messages{instance="a",pipeline="paused"}', values: 200000+1000x10}
+      - {series: 'ayder_pipeline_paused{instance="a",pipeline="slow"}', values: 0x10}
+      - {series: 'ayder_pipeline_paused{instance="a",pipeline="paused"}', values: 1x10}
+      - {series: 'ayder_pipeline_lost_pending_messages{instance="a",pipeline="paused"}', values: 0x4 30x5}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: AyderPipelineLags
+        exp_alerts:
+          - exp_labels: {severity: warning, pipeline: slow}
+            exp_annotations:
+              summary: The pipeline slow is 210000 messages behind, and the lag is growing
+              description: The command ayder pipeline describe says whether it waits for something. Retention may delete what it has not read.
+      - {eval_time: 4m, alertname: AyderPipelineLosesInput}
+      - eval_time: 7m
+        alertname: AyderPipelineLosesInput
+        exp_alerts:
+          - exp_labels: {severity: warning, pipeline: paused}
+            exp_annotations:
+              summary: 30 messages were deleted while the pipeline paused was not reading
+              description: Resume it, or remove what holds it up, or keep messages longer.
+
+  - name: pipelines drop messages, one from its first scrape on, and a node catches up later
+    interval: 5m
+    input_series:
+      - {series: 'ayder_pipeline_late_messages_total{instance="a",pipeline="sums"}', values: 0 7x30}
+      - {series: 'ayder_pipeline_late_messages_total{instance="b",pipeline="sums"}', values: 0 7x20 0 7x8}
+      - {series: 'ayder_pipeline_skipped_messages_total{instance="a",pipeline="sums"}', values: _ 2x30}
+      - {series: 'ayder_pipeline_lost_messages_total{instance="a",pipeline="sums"}', values: 0 3x30}
+      - {series: 'ayder_pipeline_lost_messages_total{instance="a",pipeline="copy"}', values: 0x31}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: AyderPipelineDropsMessages
+        exp_alerts:
+          - exp_labels: {severity: warning, pipeline: sums, as: late}
+            exp_annotations:
+              summary: "The pipeline sums has dropped messages as late: 7 in all"
+              description: &dropped They are in no row. The command ayder doctor names the option that helps.
+          - exp_labels: {severity: warning, pipeline: sums, as: skipped}
+            exp_annotations: {summary: "The pipeline sums has dropped messages as skipped: 2 in all", description: *dropped}
+          - exp_labels: {severity: warning, pipeline: sums, as: lost}
+            exp_annotations: {summary: "The pipeline sums has dropped messages as lost: 3 in all", description: *dropped}
+      - {eval_time: 2h, alertname: AyderPipelineDropsMessages}
+
+  - name: the pipelines near their memory budget
+    interval: 1m
+    input_series:
+      - {series: 'ayder_pipelines_memory_bytes{instance="a"}', values: 79x3 85x9}
+      - {series: 'ayder_pipelines_memory_limit_bytes{instance="a"}', values: 100x13}
+    alert_rule_test:
+      - {eval_time: 7m, alertname: AyderPipelineMemory}
+      - eval_time: 10m
+        alertname: AyderPipelineMemory
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: The pipelines of a use 85% of their memory budget
+              description: One that does not fit will wait. Raise --memory-limit, or give the largest fewer groups or shorter windows.
+
   - name: a link loses messages, and its server restarts later
     interval: 5m
     input_series:
