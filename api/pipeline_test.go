@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -394,7 +395,8 @@ func TestPipelineRequestsThatAreRefused(t *testing.T) {
 func TestPipelinesThatFail(t *testing.T) {
 	testkit.Bulky(t)
 	testkit.Slow(t)
-	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
+	var upgraded atomic.Bool
+	f := newFixture(t, "auto", func(o *settings) { o.Loops, o.AllSupport = 2, knownOnce(&upgraded) })
 	for _, name := range []string{"in", "in2", "out", "out2", "big"} {
 		f.call("POST", "/broker/topics", fmt.Sprintf(`{"name":%q,"partitions":2}`, name))
 	}
@@ -423,6 +425,13 @@ func TestPipelinesThatFail(t *testing.T) {
 		if !strings.Contains(fmt.Sprint(m["reason"]), reason) {
 			t.Errorf("%s: %v", name, m["reason"])
 		}
+	}
+	upgraded.Store(true)
+	waitFor(t, "the limit goes with the last old node", func() bool {
+		m := f.describePipeline("large")
+		return m["state"] == "running" && m["lag"] == 0.0
+	})
+	for _, name := range []string{"output", "input", "large"} {
 		if status, m := f.call("DELETE", "/broker/pipelines/"+name, ""); status != 200 {
 			t.Error(status, m)
 		}
