@@ -38,11 +38,11 @@ func (e searchEvaluation) answer(t *Task, w *Worker) (_ []byte, err error) {
 	}
 	s.expired = t.limits().Expired
 	s.matcher.StopWhen(s.expired)
-	// Half of what is left is for hits, whose lists may have twice the room that they need.
-	s.hitsMax = max(1, uint64(t.limits().StateBytes/2/max(1, s.unread())/(2*hitBytes)))
 	if err := cmp.Or(t.reserve(s.Input, len(s.extents)*patternSearchBytes), s.checkOffsets()); err != nil {
 		return nil, err
 	}
+	// Half of what is left is for hits, whose lists may have twice the room that they need.
+	s.hitsMax = max(1, uint64(t.limits().StateBytes/2/max(1, s.unread())/(2*hitBytes)))
 	s.begin()
 	s.out = append(t.beginAnswer(), `"messages":[`...)
 	limit, err := s.run()
