@@ -94,6 +94,7 @@ func (s *session) evaluate(q call, timeout time.Duration) error {
 		responseError
 		TruncatedBy string `json:"truncated_by"`
 		Stats       unusable
+		Deleted     []string `json:"deleted_topics"`
 	}
 	switch {
 	case err != nil:
@@ -109,6 +110,7 @@ func (s *session) evaluate(q call, timeout time.Duration) error {
 		s.notice("timed out before all messages were read; raise --timeout")
 	}
 	s.noteUnusable(answer.Stats)
+	s.noteDeleted(answer.Deleted)
 	return s.printJSON(body)
 }
 

@@ -10,6 +10,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/pflag"
+
+	"ayder/internal/units"
 )
 
 var searchCommands = []command{{
@@ -18,13 +20,16 @@ var searchCommands = []command{{
 }}
 
 type searchRequest struct {
-	Topic     string          `json:"topic"`
+	Topic     string          `json:"topic,omitempty"`
+	Pattern   string          `json:"pattern,omitempty"`
 	Partition *uint32         `json:"partition,omitempty"`
 	Order     string          `json:"order,omitempty"`
 	Filter    []condition     `json:"filter,omitempty"`
 	Limit     uint            `json:"limit"`
 	From      json.RawMessage `json:"from_offsets,omitempty"`
 	To        json.RawMessage `json:"to_offsets,omitempty"`
+	FromTsMs  *uint64         `json:"from_ts_ms,omitempty"`
+	ToTsMs    *uint64         `json:"to_ts_ms,omitempty"`
 
 	unusable map[string]int // of all responses so far
 }
@@ -42,6 +47,9 @@ type match struct {
 func search(f *pflag.FlagSet) func(*session, []string) error {
 	conditions := conditionFlags(f)
 	partition := f.Uint32("partition", 0, "only this partition")
+	pattern := f.Bool("pattern", false, "TOPIC is a pattern like 'orders.*', in which * stands for any characters")
+	since := f.String("since", "", "only messages from "+units.TimeForms)
+	before := f.String("before", "", "only messages before a time, given like --since")
 	oldest := f.Bool("oldest", false, "begin with the oldest")
 	limit := f.Uint("limit", searchMatches, "print at most this many messages; 0: all")
 	format := formatFlag(f)
@@ -49,6 +57,15 @@ func search(f *pflag.FlagSet) func(*session, []string) error {
 		s.warnOfFormats(f, *format)
 		r := searchRequest{Topic: args[0]}
 		if r.Filter, err = conditions(args[1:]); err != nil {
+			return err
+		}
+		if *pattern {
+			r.Topic, r.Pattern = "", args[0]
+		}
+		if r.FromTsMs, err = s.optionalTime("since", *since); err != nil {
+			return err
+		}
+		if r.ToTsMs, err = s.optionalTime("before", *before); err != nil {
 			return err
 		}
 		if f.Changed("partition") {
@@ -62,6 +79,18 @@ func search(f *pflag.FlagSet) func(*session, []string) error {
 		}
 		return s.search(&r, cmp.Or(*limit, ^uint(0)), cmp.Or(*format, s.output))
 	}
+}
+
+// optionalTime reads a flag's time in Unix milliseconds. It returns nil for "".
+func (s *session) optionalTime(flag, text string) (*uint64, error) {
+	if text == "" {
+		return nil, nil
+	}
+	ms, ok := s.parseTime(text)
+	if !ok {
+		return nil, usagef("--%s %q is not %s", flag, text, units.TimeForms)
+	}
+	return new(uint64(ms)), nil
 }
 
 var jsonLiteral = regexp.MustCompile(`^(-?(0|[1-9]\d*)(\.\d+)?|true|false|null)$`)
@@ -110,6 +139,13 @@ func conditionFlags(f *pflag.FlagSet) func(texts []string) ([]condition, error) 
 	}
 }
 
+// noteDeleted warns of the topics of a pattern that a result may have only in part.
+func (s *session) noteDeleted(topics []string) {
+	if len(topics) > 0 {
+		s.notice("these topics were deleted while they were read: %s", strings.Join(topics, ", "))
+	}
+}
+
 // search continues wherever the server has stopped, until it has printed limit matches or has seen everything.
 func (s *session) search(r *searchRequest, limit uint, format string) error {
 	show, err := s.printer(s.Out, format, r.Topic)
@@ -144,11 +180,13 @@ func (s *session) searchNextPage(r *searchRequest, format string, show printer) 
 		Messages  []match
 		Truncated bool
 		Unusable  map[string]int
+		Deleted   []string `json:"deleted_topics"`
 	}
 	body, _, err := s.client.do(s.ctx, q)
 	if err = cmp.Or(err, decode(body, &answer)); err != nil {
 		return 0, false, err
 	}
+	s.noteDeleted(answer.Deleted)
 	for field, n := range answer.Unusable {
 		r.unusable[field] += n
 	}
