@@ -403,7 +403,9 @@ paths:
         same order for the same request. It starts at `offset`, or else at the group's committed offset, or else at the floor.
         `/docs/queries` explains filters, times and the limits at which a query stops.
 
-        Check `truncated`, and continue from `next_offset`, or for a whole topic pass `next_offsets` as `source.offsets`. A row or
+        A `pattern` reads the topics that match it and that the token may read, in turns of up to 1,024 messages.
+
+        Check `truncated`, and continue from `next_offset`, or else pass `next_offsets` as `source.offsets`. A row or
         aggregates too large for any response get 422 `output_too_large`. A query can name 10,000 fields, including
         `field_aliases`.
 
@@ -466,12 +468,17 @@ paths:
             schema:
               type: object
               additionalProperties: false
-              required: [topic]
+              description: needs either `topic` or `pattern`
               properties:
                 topic: {$ref: '#/components/schemas/Name'}
+                pattern: {$ref: '#/components/schemas/Pattern'}
+                topic_field: {type: string, description: a field for the filter that holds the name of the message's topic}
+                from_ts_ms: {type: integer, format: int64, minimum: 0, description: as in a query's source}
+                to_ts_ms: {type: integer, format: int64, minimum: 0, description: as in a query's source}
+                allowed_lateness_ms: {type: integer, format: int64, minimum: 0, default: 60000, description: as in a query's source}
                 partition: {type: integer, format: int64, minimum: 0, description: 'Default: all'}
                 order: {enum: [newest, oldest], default: newest}
-                from_offsets: {type: object, additionalProperties: {type: integer, format: int64}, description: "per partition, the first offset to search; clamped to the partition's range"}
+                from_offsets: {type: object, additionalProperties: {type: integer, format: int64}, description: "per partition, the first offset to search; clamped to the partition's range. For a pattern, the names are like `orders.eu/0`"}
                 to_offsets: {type: object, additionalProperties: {type: integer, format: int64}, description: 'per partition, the offset at which to stop (exclusive)'}
                 filter: {type: array, items: {$ref: '#/components/schemas/Condition'}}
                 decode: {$ref: '#/components/schemas/Decode'}
@@ -484,7 +491,7 @@ paths:
             application/json:
               schema:
                 type: object
-                required: [ok, messages, count, topic_id, from_offsets, to_offsets, older, newer, scanned, truncated, limits]
+                required: [ok, messages, count, from_offsets, to_offsets, older, newer, scanned, truncated, limits]
                 properties:
                   ok: {type: boolean, x-const: true}
                   messages:
@@ -494,6 +501,7 @@ paths:
                       required: [offset, partition, ts_ms, size]
                       properties:
                         offset: {type: integer, format: int64}
+                        topic: {type: string, description: with `pattern` or `topic_field`}
                         partition: {type: integer, format: int64}
                         ts_ms: {type: integer, format: int64}
                         key: {type: [string, 'null']}
@@ -507,7 +515,9 @@ paths:
                         header_pairs: {type: array, items: {type: array, items: {type: string}}, description: as in a consumed message}
                         decode_error: {type: string, description: why it does not decode}
                   count: {type: integer, format: int64}
-                  topic_id: {type: integer, format: int64, description: 'changes if the topic is deleted and recreated, which resets its offsets'}
+                  topic_id: {type: integer, format: int64, description: 'always there for a `topic`; changes if the topic is deleted and recreated, which resets its offsets'}
+                  topics: {type: integer, format: int64, description: how many topics the pattern has matched}
+                  deleted_topics: {$ref: '#/components/schemas/DeletedTopics'}
                   from_offsets: {type: object, additionalProperties: {type: integer, format: int64}}
                   to_offsets: {type: object, additionalProperties: {type: integer, format: int64}}
                   older: {type: integer, format: int64, description: 'messages below `from_offsets`, matching or not'}
@@ -4023,15 +4033,21 @@ components:
     Source:
       type: object
       additionalProperties: false
-      required: [topic]
+      description: needs either `topic` or `pattern`. A pattern takes no `partition`, `offset` or `to_offset`
       properties:
         topic: {$ref: '#/components/schemas/Name'}
+        pattern: {$ref: '#/components/schemas/Pattern'}
+        topic_field: {type: string, description: "a field that holds the name of the message's topic, also in whole messages. It replaces a field of the same name. No dots, brackets or backslashes"}
+        from_ts_ms: {type: integer, format: int64, minimum: 0, description: 'only messages with at least this ts_ms. A pipeline starts each partition at the first such message, or else at its end, and reads all that follow'}
+        to_ts_ms: {type: integer, format: int64, minimum: 0, description: 'only messages with a lower ts_ms; not in pipelines'}
+        allowed_lateness_ms: {type: integer, format: int64, minimum: 0, default: 60000, description: 'how far past `to_ts_ms` to look for messages that were stored late; see `/docs/reference-queries`'}
+        start: {enum: [earliest, latest], default: earliest, description: 'only in pipelines: where to start in the partitions that exist. Not with offsets, `group` or `from_ts_ms`'}
         partition: {type: integer, format: int64, minimum: -1, description: 'omitted or -1: all'}
         group: {$ref: '#/components/schemas/GroupName', description: start at this group's committed offsets}
         offset: {type: integer, format: int64, minimum: 0, description: inclusive}
         from_offset: {type: integer, format: int64, minimum: 0, description: another name for offset}
         to_offset: {type: integer, format: int64, minimum: 0, description: 'exclusive, in every partition; not in pipelines'}
-        offsets: {type: object, additionalProperties: {type: integer, format: int64, minimum: 0}, description: 'an offset for each partition, by number; not with partition'}
+        offsets: {type: object, additionalProperties: {type: integer, format: int64, minimum: 0}, description: 'an offset for each partition, by number, or for a pattern like `orders.eu/0`; not with partition'}
         limit: {type: integer, format: int64, minimum: 1, description: 'how many messages to scan. Default: all'}
         decode: {$ref: '#/components/schemas/Decode'}
     Decode:
@@ -4204,6 +4220,7 @@ components:
               right: {description: the same}
         next_offsets: {$ref: '#/components/schemas/JoinOffsets'}
         resume_offsets: {$ref: '#/components/schemas/JoinOffsets'}
+        deleted_topics: {$ref: '#/components/schemas/DeletedTopics'}
         resume:
           enum: [exact, overlapping, stalled]
           description: |
@@ -4261,16 +4278,19 @@ components:
               group: {type: object, additionalProperties: true}
               window_start_ms: {type: integer, format: int64}
               window_end_ms: {type: integer, format: int64, description: exclusive}
+        deleted_topics: {$ref: '#/components/schemas/DeletedTopics'}
         source:
           type: object
           required: [topic, group, partition, consumed]
           properties:
-            topic: {type: string}
+            topic: {type: [string, 'null'], description: null for a pattern}
+            pattern: {type: string}
+            topics: {type: integer, format: int64, description: how many topics the pattern has matched}
             group: {type: [string, 'null']}
             partition: {type: [integer, 'null'], format: int64}
             next_offset: {type: integer, format: int64, description: of a single partition}
             next_offsets: {type: object, additionalProperties: {type: integer, format: int64}, description: of all partitions}
-            remaining: {type: integer, format: int64, description: messages that were not scanned}
+            remaining: {type: integer, format: int64, description: 'messages that were not scanned; with a time range, at most so many'}
             consumed: {type: integer, format: int64}
         stats:
           type: object
@@ -4290,7 +4310,11 @@ components:
       type: object
       description: the first skipped message, if any; for a pipeline, the first since this node started running it
       required: [partition, offset, reason]
-      properties: {partition: {type: integer, format: int64}, offset: {type: integer, format: int64}, reason: {type: string}}
+      properties: {topic: {type: string, description: if the source is a pattern}, partition: {type: integer, format: int64}, offset: {type: integer, format: int64}, reason: {type: string}}
+    DeletedTopics:
+      type: array
+      description: the topics of a pattern that were deleted during the request, if any; the result may lack some of their messages
+      items: {type: string}
     QueryLimits:
       type: object
       description: the limits that applied

@@ -56,6 +56,21 @@ func (s served) load(t testing.TB, partitions int, messages []string) {
 	}
 }
 
+// loadAsTopics deals the messages out to topics with the prefix s.topic, with random timestamps. The table gets those
+// from fromMs and before toMs, with their topics.
+func (s served) loadAsTopics(t testing.TB, rng *rand.Rand, messages []string, fromMs, toMs int) {
+	t.Helper()
+	exec(t, s.db, "CREATE TABLE m (body TEXT, topic TEXT)")
+	for _, m := range messages {
+		topic, ms := fmt.Sprint(s.topic, ".", rng.IntN(6)), 1+rng.IntN(100)
+		r, err := s.client.Post(fmt.Sprintf("/broker/topics/%s/produce?ts_ms=%d", topic, ms), []byte(m))
+		if err != nil || r.Status != 200 {
+			t.Fatal(err, r.String())
+		}
+		exec(t, s.db, "INSERT INTO m SELECT ?1, ?2 WHERE ?3 >= ?4 AND ?3 < ?5", m, topic, ms, fromMs, toMs)
+	}
+}
+
 // question is the same for both. columns are the members of a row, or of an aggregate and its group, that the statement
 // selects. Rows are compared in the order of their first column, aggregates in their own.
 type question struct{ about, request, columns, statement string }
@@ -63,7 +78,13 @@ type question struct{ about, request, columns, statement string }
 // ask compares the two answers, and returns how many lines they have.
 func (s served) ask(t testing.TB, decode string, q question) int {
 	t.Helper()
-	request := fmt.Sprintf(`{"source":{"topic":%q,"decode":{%s}},%s}`, s.topic, decode, q.request)
+	return s.askOf(t, fmt.Sprintf(`"topic":%q,"decode":{%s}`, s.topic, decode), q)
+}
+
+// askOf is ask with the members of a source.
+func (s served) askOf(t testing.TB, source string, q question) int {
+	t.Helper()
+	request := fmt.Sprintf(`{"source":{%s},%s}`, source, q.request)
 	response, err := s.client.Post("/broker/query", []byte(request))
 	var answer struct {
 		OK, Truncated    bool
@@ -216,6 +237,30 @@ func TestServedQueriesAreThoseOfSQLite(t *testing.T) {
 		lines += s.ask(t, `"time_fields":["at"]`, questions[0])
 		for _, q := range questions[1:] {
 			lines += s.ask(t, "", q)
+		}
+	})
+	t.Logf("%d rows and groups", lines)
+}
+
+func TestPatternsAndTimeRangesAreThoseOfSQLite(t *testing.T) {
+	if os.Getenv("AYDER_QUERY_CASES") == "" {
+		t.Setenv("AYDER_QUERY_CASES", testkit.BriefOrLong("5", "40"))
+	}
+	client, lines := startServer(t), 0
+	eachCase(t, func(t testing.TB, rng *rand.Rand, db *sql.Tx) {
+		var orders []string
+		for id := range 20 + rng.IntN(80) {
+			orders = append(orders, randomOrder(rng, id))
+		}
+		s := served{client, db, fmt.Sprint("orders", rng.Uint64())}
+		fromMs, toMs := rng.IntN(40), 60+rng.IntN(50)
+		s.loadAsTopics(t, rng, orders, fromMs, toMs)
+		source := fmt.Sprintf(`"pattern":"%s.*","topic_field":"t","from_ts_ms":%d,"to_ts_ms":%d`, s.topic, fromMs, toMs)
+		for _, q := range append(orderQuestions(rng)[1:], question{
+			"by topic", aggregate("t", "count", "sum cents"), "t count sum_cents",
+			"SELECT topic, count(*), sum(body->>'cents') FROM m GROUP BY 1 ORDER BY 1",
+		}) {
+			lines += s.askOf(t, source, q)
 		}
 	})
 	t.Logf("%d rows and groups", lines)

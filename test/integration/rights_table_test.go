@@ -167,6 +167,10 @@ var httpRights = []expectation{
 	route("read", `POST /broker/query {"source":{"topic":"{topic}","group":"{group}"}}`),
 	route("read", `POST /broker/join `+joined),
 	route("read", `POST /broker/search {"topic":"{topic}"}`),
+	route("read", `POST /broker/query {"source":{"pattern":"{topic}*","group":"{group}"}}`),
+	route("read", `POST /broker/join {"left":{"pattern":"{topic}*"},"right":{"pattern":"{topic2}*"},`+
+		`"on":{"left_key":"n","right_key":"n"}}`),
+	route("read", `POST /broker/search {"pattern":"{topic}*"}`),
 	route("write", `POST /broker/schemas {"type":"avro","schema_text":"\"long\""}`, shared),
 	route("read", `GET /broker/schemas`, shared),
 	route("read", `GET /broker/schemas/{schema}`, shared),

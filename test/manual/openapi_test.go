@@ -150,6 +150,8 @@ var singleCalls = []documentCall{
 	{200, "POST", "/broker/topics/found/produce?partition=0", "\x00\x00\x00\x00\x01\x02a", ""},
 	{200, "POST", "/broker/topics/found/produce?partition=0", "\x00\x00\x00\x00\x01\x7e", ""},
 	{200, "POST", "/broker/search?timeout_ms=30000&consistency=leader", `{"topic":"found"}`, ""},
+	{200, "POST", "/broker/search", `{"pattern":"fo*","from_ts_ms":1}`, ""},
+	{200, "POST", "/broker/query", `{"source":{"pattern":"fo*","topic_field":"t"}}`, ""},
 	{200, "POST", "/broker/search", `{"topic":"t","order":"oldest","value_bytes":2}`, ""},
 	{200, "POST", "/broker/search", `{"topic":"t","limit":1,"filter":[{"part":"key","op":"exists"}]}`, ""},
 	{
@@ -835,6 +837,7 @@ var clusterOnly = []string{
 	".batching_us", ".own_disk_us", ".followers_us", "SlowEntry.follower",
 	"HistoryPeriod.quota", "HistoryPeriod.steal", ".findings[].advice", // these depend on the host
 	"} 200.cluster", "Shown.cluster", // these share their schemas with the items of lists
+	".deleted_topics", // this takes a read that is held up, as in package api
 }
 
 // oddSource has a number that no sum holds, and a time that is none.
