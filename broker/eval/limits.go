@@ -36,10 +36,11 @@ const (
 
 // Memory for each partition of a pattern.
 const (
-	patternExtentBytes  = 160 // its extent, and its offsets in the request and the result
-	patternSearchBytes  = 128 // its cursor in a search, without hits
-	patternMergeBytes   = 448 // its cursor and its offsets in a join, without a page
-	patternPageBytesMin = 384 // its page in a join
+	patternExtentBytes = 160 // its extent, and its offsets in the request and the result
+	patternSearchBytes = 128 // its cursor in a search, without hits
+	patternMergeBytes  = 448 // its cursor and its offsets in a join, without a page
+
+	patternPageBytesMin = 3 * 2 * (pageMessageBytes + 8) // its page in a join: for two messages, see newPager
 	patternPageBytesMax = 16 << 10
 )
 
