@@ -313,12 +313,15 @@ func TestAPipelineStartsAtTheEndOrAtATime(t *testing.T) {
 	for _, ms := range []string{"10", "30", "20"} {
 		p.do("POST /broker/topics/t/produce?ts_ms="+ms+" "+ms, "!error")
 	}
-	for name, start := range map[string]string{"a": `"start":"latest"`, "b": `"from_ts_ms":25`} {
-		p.do(fmt.Sprintf(`POST /broker/pipelines {"name":%q,"into":%[1]q,"query":{"source":{"topic":"t",%s}}}`,
-			name, start), "!error")
+	for name, source := range map[string]string{
+		"a": `"topic":"t","start":"latest"`, "b": `"topic":"t","from_ts_ms":25`,
+		"c": `"pattern":"t*","start":"latest"`, "d": `"pattern":"t*","from_ts_ms":25`,
+	} {
+		p.do(fmt.Sprintf(`POST /broker/pipelines {"name":%q,"into":%[1]q,"query":{"source":{%s}}}`, name, source),
+			"!error")
 	}
 	p.put("t", "40")
-	for name, want := range map[string]string{"a": "[40]", "b": "[30,20,40]"} {
+	for name, want := range map[string]string{"a": "[40]", "b": "[30,20,40]", "c": "[40]", "d": "[30,20,40]"} {
 		query := `POST /broker/query {"source":{"topic":"` + name + `"}}`
 		testkit.Eventually(t, "the last row", func() bool { return strings.Contains(p.do(query), "40]") })
 		p.do(query, `"rows":`+want)
