@@ -101,12 +101,18 @@ func (r *Executor) stepRecord() []byte {
 	return append(r.appendTimes(b), r.entry.actions...)
 }
 
+// readStepHead reads a recordStep up to its actions.
+func (r *Executor) readStepHead(d *codec.Reader) (flags byte, rows uint64) {
+	flags = d.Uint8()
+	r.schemas = uint32(d.Uvarint())
+	rows = d.Uvarint()
+	r.readTimes(d)
+	return flags, rows
+}
+
 // replayStep does again what a recordStep says, after its first byte.
 func (r *Executor) replayStep(d *codec.Reader, last bool) error {
-	flags := d.Uint8()
-	r.schemas = uint32(d.Uvarint())
-	rows := d.Uvarint()
-	r.readTimes(d)
+	flags, rows := r.readStepHead(d)
 	r.recovery.rowsLeft = math.MaxInt64
 	if flags&stepPending != 0 {
 		r.recovery.rowsLeft = int64(rows)

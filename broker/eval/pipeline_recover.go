@@ -35,13 +35,14 @@ var errJournalDamaged = failPipe("its saved state is damaged or incomplete: " + 
 func (r *Executor) recoverSome() error {
 	v := r.recovery
 	err := r.recoverNext()
-	if _, failed := errors.AsType[*Failure](err); failed && r.discards() && v.begun {
+	if err == nil && r.op != nil && r.recovery != nil {
+		err = r.checkMemory()
+	}
+	_, failed := errors.AsType[*Failure](err)
+	if _, short := errors.AsType[*MemoryShortage](err); (failed || short) && r.discards() && v.begun {
 		return r.recoverNothing()
 	}
-	if err != nil || r.op == nil || r.recovery == nil {
-		return err
-	}
-	return r.checkMemory()
+	return err
 }
 
 // discards reports whether the state in the log is of no further use.
@@ -85,7 +86,7 @@ func (r *Executor) beginRecovery() error {
 	v.journal = extent{stream: r.pipe.Journal(), next: v.JournalFirst, end: v.JournalNext}
 	v.rowsLeft = math.MaxInt64
 	switch {
-	case v.Journaled && r.discards(): // it may be what does not fit
+	case v.Journaled && r.discards() && !r.skimJournal(): // it may be what does not fit
 		return r.recoverNothing()
 	case v.HasSave:
 		return nil
@@ -102,6 +103,33 @@ func (r *Executor) beginRecovery() error {
 	}
 	r.oldStateBytes, v.State = len(v.State), nil
 	return nil
+}
+
+// skimJournal is for a state that is discarded. It keeps what is known of the sources' clocks, or the next wrong time
+// would be believed, and reports whether the last step has dead letters, which only a replay can make again.
+func (r *Executor) skimJournal() (letters bool) {
+	v := r.recovery
+	if v.JournalFirst == v.JournalNext {
+		return false
+	}
+	for _, offset := range [...]uint64{v.JournalFirst, v.JournalNext - 1} { // the last may be a piece of the first
+		var page scanPage
+		var m query.Message
+		at := extent{stream: r.pipe.Journal(), next: offset, end: offset + 1}
+		if page.fill(r.reader, &at, 1, 1, func() error { return errJournalDamaged }) != nil || len(page.messages) == 0 {
+			continue // a damaged journal is a reason to discard it
+		}
+		page.get(0, &m)
+		d := codec.NewReader(m.Value)
+		switch d.Uint8() {
+		case recordSave:
+			r.readSaveHead(&d)
+		case recordStep:
+			flags, _ := r.readStepHead(&d)
+			letters = offset == v.JournalNext-1 && flags&stepLetters != 0
+		}
+	}
+	return letters
 }
 
 func firstText(spec *engine.PipelineSpec) []byte {
@@ -181,12 +209,18 @@ func (r *Executor) replayRecord(value []byte, offset uint64) error {
 	return errJournalDamaged
 }
 
-func (r *Executor) loadHead(d *codec.Reader) error {
-	revision, text := uint32(d.Uvarint()), firstText(r.pipe.Spec())
+// readSaveHead reads a recordSave up to its piece.
+func (r *Executor) readSaveHead(d *codec.Reader) (revision uint32, text []byte) {
+	revision, text = uint32(d.Uvarint()), firstText(r.pipe.Spec())
 	if revision > 0 {
 		text = bytes.Clone(d.Prefixed())
 	}
 	r.readTimes(d)
+	return revision, text
+}
+
+func (r *Executor) loadHead(d *codec.Reader) error {
+	revision, text := r.readSaveHead(d)
 	if d.Failed() {
 		return errJournalDamaged
 	}
