@@ -25,8 +25,10 @@ type Partition struct {
 	bytes    atomic.Uint64 // as floor
 	assigned uint64        // the offset that the next message gets
 
-	gone  atomic.Uint64 // index of the frame that deleted its topic, 0: it is there; written by the catalogue's shard
-	index *sparseIndex  // where bytes and times are, nil while nothing was ever written
+	// gone is the index of the frame that deleted its topic, or 0; written by the catalogue's shard. Its highest bits
+	// are the Stamps, for which two cache lines have no other room.
+	gone  atomic.Uint64
+	index *sparseIndex // where bytes and times are, nil while nothing was ever written
 
 	asOf   atomic.Uint64 // index of the last frame that changed this partition; as floor
 	skipTo uint64        // asOf when the partition was created or restored: replay leaves frames up to here out
@@ -38,7 +40,6 @@ type Partition struct {
 	producers *producerTable // nil: it never had any
 
 	finished atomic.Uint64 // no holder needs what is below; written by the owner, under the lock of the holds
-	stamps   atomic.Uint32 // see Stamps; bits are only ever set
 }
 
 // group is one consumer group's progress in one partition.
@@ -61,7 +62,7 @@ func (p *Partition) Shard() int { return p.owner.number }
 
 // DeletedAt is the index of the frame that deleted the partition's topic, 0 while it exists. What was written in a
 // later frame is nowhere. Any goroutine may ask.
-func (p *Partition) DeletedAt() uint64 { return p.gone.Load() }
+func (p *Partition) DeletedAt() uint64 { return p.gone.Load() & (1<<stampsShift - 1) }
 
 // ChangedAt is the index of the last frame that has changed the partition, or is changing it. Any goroutine may ask.
 func (p *Partition) ChangedAt() uint64 { return p.asOf.Load() }

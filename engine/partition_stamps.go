@@ -9,12 +9,15 @@ const (
 	OwnStamps           // of the producer, or of the message that was copied
 )
 
+// stampsShift is where Partition.gone has them, above any index.
+const stampsShift = 62
+
 // Stamps returns what NoteStamps was told since this process began. It is no part of the state. Any goroutine may ask.
-func (p *Partition) Stamps() Stamps { return Stamps(p.stamps.Load()) }
+func (p *Partition) Stamps() Stamps { return Stamps(p.gone.Load() >> stampsShift) }
 
 // NoteStamps must be called before the messages become visible.
 func (p *Partition) NoteStamps(s Stamps) {
 	if p.Stamps()&s != s {
-		p.stamps.Or(uint32(s))
+		p.gone.Or(uint64(s) << stampsShift)
 	}
 }

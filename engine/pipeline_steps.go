@@ -429,7 +429,7 @@ func (ss *Steps) dropDeleted() {
 }
 
 func (st *pipelineState) dead(list *pipelineList, id uint32) bool {
-	return list.deleted(id) || st.partition.gone.Load() != 0
+	return list.deleted(id) || st.partition.DeletedAt() != 0
 }
 
 const (
