@@ -164,7 +164,7 @@ func readJournaledStep(sec *record.Section) (t loggedStep, err error) {
 
 func (s *PipelineSummary) appendTo(dst []byte) []byte {
 	dst = appendUvarints(dst, uint64(s.Revision), s.Scanned, s.Skipped, s.Late, s.StateBytes, s.MemoryBytes)
-	for _, ms := range s.LatestMs {
+	for _, ms := range s.WatermarkMs {
 		dst = binary.AppendVarint(dst, ms)
 	}
 	return dst
@@ -175,8 +175,8 @@ func readSummary(d *codec.Reader) PipelineSummary {
 		Revision: readUint32(d), Scanned: d.Uvarint(), Skipped: d.Uvarint(), Late: d.Uvarint(),
 		StateBytes: d.Uvarint(), MemoryBytes: d.Uvarint(),
 	}
-	for i := range s.LatestMs {
-		s.LatestMs[i] = d.Varint()
+	for i := range s.WatermarkMs {
+		s.WatermarkMs[i] = d.Varint()
 	}
 	return s
 }

@@ -79,7 +79,7 @@ type PipelineStep struct {
 type PipelineSummary struct {
 	Scanned, Skipped, Late  uint64
 	StateBytes, MemoryBytes uint64
-	LatestMs                [PipelineInputsMax]int64
+	WatermarkMs             [PipelineInputsMax]int64
 	Revision                uint32 // of the definition that made the step
 }
 

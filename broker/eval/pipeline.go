@@ -204,6 +204,7 @@ func (r *Executor) schema(id uint32) (schema.Schema, bool) {
 // follow applies changes to the pipeline's specification. It comes after the look for new messages, so that none that
 // was produced after a change is read without it.
 func (r *Executor) follow() error {
+	before := r.pipe.Spec()
 	if p := r.env.Engine.PipelineByID(r.pipe.ID()); p != nil {
 		r.pipe = p
 	}
@@ -213,11 +214,15 @@ func (r *Executor) follow() error {
 		r.op.Upgrade()
 		r.journaled = true
 	}
+	if spec.DeadLetters != before.DeadLetters {
+		r.dropPages()     // they may lack the headers
+		r.mustSave = true // or a replay would send the last letters to the new topic too
+	}
 	if spec.Revision == r.revision {
 		return nil
 	}
 	if spec.Discarded > r.revision {
-		return r.discard(r.latest())
+		return r.discard(r.watermarks())
 	}
 	d, err := r.compile(spec.Revision, spec.Text)
 	if err != nil {
@@ -233,9 +238,9 @@ func (r *Executor) follow() error {
 	return nil
 }
 
-// discard starts the current definition without open windows. It keeps the event times that were reached, so that no
-// closed window gets another row, but not beyond the clock: that is the way out after a wrong time.
-func (r *Executor) discard(latestMs [engine.PipelineInputsMax]int64) error {
+// discard starts the current definition without open windows. It keeps the watermarks, so that no closed window gets
+// another row, unless they are ahead of the clock: that is the way out after a wrong time.
+func (r *Executor) discard(watermarkMs [engine.PipelineInputsMax]int64) error {
 	spec := r.pipe.Spec()
 	d, err := r.compile(spec.Revision, spec.Text)
 	if err != nil {
@@ -243,9 +248,14 @@ func (r *Executor) discard(latestMs [engine.PipelineInputsMax]int64) error {
 	}
 	d.op.Upgrade()
 	for i := 0; i < len(spec.Inputs) && d.windows != nil && err == nil; i++ {
-		if latestMs[i] != noTime {
-			err = d.windows.Advance(i, min(latestMs[i], int64(r.env.Stamp())), func(query.Row) {})
+		if watermarkMs[i] == noTime {
+			continue
 		}
+		ms := watermarkMs[i] + d.windows.LatenessMs()
+		if clockMs := int64(r.env.Stamp()); watermarkMs[i] > clockMs {
+			ms = clockMs
+		}
+		err = d.windows.Advance(i, ms, func(query.Row) {})
 	}
 	r.use(d)
 	r.journaled, r.mustSave = true, true
@@ -260,6 +270,17 @@ func (r *Executor) latest() (ms [engine.PipelineInputsMax]int64) {
 			if at, ok := r.windows.Latest(i); ok {
 				ms[i] = at
 			}
+		}
+	}
+	return ms
+}
+
+// watermarks is latest, less the allowed lateness.
+func (r *Executor) watermarks() [engine.PipelineInputsMax]int64 {
+	ms := r.latest()
+	for i := range ms {
+		if ms[i] != noTime {
+			ms[i] -= r.windows.LatenessMs()
 		}
 	}
 	return ms

@@ -64,6 +64,12 @@ func (m *StateMemory) free(tenant string, size int64) (free, of int64, ofTenant 
 	return of - m.used, of, false
 }
 
+// most returns what a state of that size could have if it were the only one.
+func (m *StateMemory) most(tenant string, size int64) int64 {
+	free, _, _ := (&StateMemory{limit: m.limit}).free(tenant, size)
+	return free
+}
+
 // memoryClaim is what one executor has reserved.
 type memoryClaim struct {
 	budget *StateMemory
@@ -118,14 +124,18 @@ func (r *Executor) fits() bool {
 	return n <= r.claim.bytes || r.claim.resize(n+n/32) || r.claim.resize(n)
 }
 
-// checkMemory returns a *MemoryShortage unless the state fits. That asks for an eighth more, or the pipeline would come
-// back into the space that it has just left, and stop at the same message.
+// checkMemory returns a *MemoryShortage unless the state fits. That asks for room to grow, or the pipeline would come
+// back for only a few messages; but for no more than half of what the budget could ever add.
 func (r *Executor) checkMemory() error {
 	if r.fits() {
 		return nil
 	}
 	n := r.memoryBytes()
-	return &MemoryShortage{n + n/8}
+	growth := n / 8
+	if most := r.claim.budget.most(r.claim.tenant, n+growth); most >= n {
+		growth = min(growth, (most-n)/2)
+	}
+	return &MemoryShortage{n + growth}
 }
 
 // trimClaim returns the memory of closed windows to the budget.

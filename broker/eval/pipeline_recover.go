@@ -141,12 +141,12 @@ func firstText(spec *engine.PipelineSpec) []byte {
 
 // recoverNothing ends the recovery of a pipeline whose new definition discards the open windows.
 func (r *Executor) recoverNothing() error {
-	latestMs := r.latest()
+	watermarkMs := r.watermarks()
 	if r.recovery.Journaled {
-		latestMs = r.recovery.Summary.LatestMs
+		watermarkMs = r.recovery.Summary.WatermarkMs
 	}
 	r.recovery, r.lostInReplay = nil, 0
-	return r.discard(latestMs)
+	return r.discard(watermarkMs)
 }
 
 func (r *Executor) endRecovery() error {
@@ -156,9 +156,9 @@ func (r *Executor) endRecovery() error {
 	}
 	// Without the lost messages, windows may still be open whose rows were written.
 	for i := 0; r.lostInReplay > 0 && v.Journaled && r.windows != nil && i < len(r.pipe.Spec().Inputs); i++ {
-		if ms := v.Summary.LatestMs[i]; ms > r.latest()[i] {
+		if ms := v.Summary.WatermarkMs[i]; ms > r.watermarks()[i] {
 			v.rowsLeft = math.MaxInt64
-			if err := r.replayAdvance(i, ms); err != nil {
+			if err := r.replayAdvance(i, ms+r.windows.LatenessMs()); err != nil {
 				return err
 			}
 		}

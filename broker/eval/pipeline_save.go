@@ -98,7 +98,7 @@ func (r *Executor) addJournal(s *Step) {
 	s.Summary = engine.PipelineSummary{
 		Scanned: r.counts.Scanned, Skipped: r.counts.Skipped, Late: r.counts.Late,
 		StateBytes: uint64(r.op.StateBytes()), MemoryBytes: uint64(r.memoryBytes()),
-		LatestMs: r.latest(), Revision: r.savedRevision,
+		WatermarkMs: r.watermarks(), Revision: r.savedRevision,
 	}
 }
 

@@ -249,15 +249,15 @@ func (r *Executor) timeAhead(s *pipeSource, needMs int64) (ms, waitMs int64) {
 
 // watermark returns nil if there is none yet.
 func (r *Executor) watermark() *int64 {
-	latest := r.latest()
-	ms := latest[0]
+	of := r.watermarks()
+	ms := of[0]
 	if r.paced != nil {
-		ms = min(ms, latest[1])
+		ms = min(ms, of[1])
 	}
 	if ms == noTime {
 		return nil
 	}
-	return new(ms - r.windows.LatenessMs())
+	return &ms
 }
 
 // timeWait is what a pipeline waits for before it reads on or gives its next row.
