@@ -2,6 +2,7 @@ package eval
 
 import (
 	"math"
+	"slices"
 
 	"ayder/engine"
 	"ayder/netpoll"
@@ -15,7 +16,8 @@ import (
 //   - A message waits while older ones may still arrive: in a batch that is not visible yet, or in a partition that is
 //     behind and not idle. In effect the watermark is the minimum over the partitions. Waiting messages stay in the
 //     log.
-//   - A stray, a message whose time is probably wrong, is taken at once and does not move the watermark.
+//   - A stray, a message whose time is probably wrong, does not move the watermark. An outlier among its neighbours is
+//     taken at once. One that is only ahead of the clock (see sourceTime) is taken in the order of its arrival.
 type sourceOrder struct {
 	heap   mergeHeap[*pipeCursor]
 	held   bool  // its next message waits, so it is done for this step
@@ -36,7 +38,8 @@ type cursorOrder struct {
 	latestMs  int64 // event time that the partition has reached
 	grewAt    int64 // when it last grew
 	late      bool  // its last message was behind the watermark: waiting for more of them helps nobody
-	stray     bool  // the message at hand is
+	stray     bool  // the message at hand is a stray
+	outlier   bool  // and would be one even if times ahead of the clock were believed
 	strays    int   // taken since the last message that was believed and not late
 	heldSince int64 // since when that waits for other partitions; 0: it does not
 }
@@ -61,11 +64,18 @@ func (r *Executor) place(c *pipeCursor) (there bool, err error) {
 		return false, err
 	case r.recovery != nil || r.windows == nil:
 		c.placeMs = int64(c.head().timeMs)
-	case r.distrusts(s, c) || (r.inFuture(times[0]) && !r.trustsFutureTime(s, times[0])) ||
+	case (r.inFuture(times[0]) && !r.trustsFutureTime(s, times[0])) || r.isTooFarAhead(r.aheadMs(s, c)) ||
 		(!r.unordered(c) && r.makesNextLate(times[0], times[1:])):
-		c.placeMs, c.stray = noTime, true
+		c.placeMs = noTime
+		c.stray, c.outlier = true, true
+	case r.distrusts(s, c):
+		// It follows the punctual messages that arrived before it, which do not contradict it, but delays none in its
+		// own partition.
+		c.placeMs = min(r.arrivalMs(c)+r.aheadSlackMs()+1, slices.Min(times))
+		c.stray, c.outlier = true, false
 	default:
-		c.placeMs, c.stray = times[0], false
+		c.placeMs = times[0]
+		c.stray, c.outlier = false, false
 	}
 	return true, nil
 }
@@ -160,7 +170,7 @@ func (r *Executor) first(source int) *pipeCursor {
 	}
 	c := s.heap[0].of
 	if r.windows != nil && !c.stray && r.distrusts(s, c) { // punctual messages may have been taken since it was placed
-		c.placeMs, c.stray = noTime, true
+		c.stray = true
 	}
 	if r.windows == nil || len(s.cursors) == 1 {
 		return c
@@ -255,7 +265,7 @@ func (r *Executor) noteTaken(c *pipeCursor) {
 	default:
 		s.futureMs = ms
 	}
-	if c.late = c.placeMs == noTime; !c.late {
+	if c.late = c.stray || ms == noTime; !c.late {
 		latest, _ := r.windows.Latest(s.index)
 		c.latestMs, c.late = max(c.latestMs, ms), ms < latest && r.windows.Reach(ms) < latest
 	}

@@ -154,6 +154,9 @@ func (r *Executor) endRecovery() error {
 	if c, ok := r.op.(query.Counted); ok && !v.Journaled {
 		r.counts = c.Counts()
 	}
+	if !v.Journaled && v.Steps > 0 && r.windows != nil {
+		r.noteOldStamps()
+	}
 	// Without the lost messages, windows may still be open whose rows were written.
 	for i := 0; r.lostInReplay > 0 && v.Journaled && r.windows != nil && i < len(r.pipe.Spec().Inputs); i++ {
 		if ms := v.Summary.WatermarkMs[i]; ms > r.watermarks()[i] {

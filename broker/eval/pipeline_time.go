@@ -20,7 +20,7 @@ type sourceTime struct {
 	punctual                    uint64 // messages, since one that was ahead was last believed
 	punctualSinceMs, punctualMs int64  // when the first and the last of them arrived
 	ahead                       uint64 // messages that were not believed, since the last punctual one
-	firstAheadMs, lastAheadMs   int64  // their times
+	firstAheadMs, lastAheadMs   int64  // the first and the highest of their times, without outliers
 }
 
 // oddStamps is a bit beside those of engine.Stamps: a message's timestamp is far from its frame's time.
@@ -53,9 +53,7 @@ func (r *Executor) aheadSlackMs() int64 { return min(r.windows.LatenessMs(), pun
 
 // distrusts reports whether c's message is ahead, and must not move the watermark.
 func (r *Executor) distrusts(s *pipeSource, c *pipeCursor) bool {
-	ahead := r.aheadMs(s, c)
-	return r.isTooFarAhead(ahead) ||
-		(ahead > r.aheadSlackMs() && s.punctual >= strayRun && r.arrivalMs(c) < r.trustAtMs(s))
+	return r.aheadMs(s, c) > r.aheadSlackMs() && s.punctual >= strayRun && r.arrivalMs(c) < r.trustAtMs(s)
 }
 
 func (r *Executor) isTooFarAhead(aheadMs int64) bool {
@@ -97,8 +95,8 @@ func (r *Executor) noteTime(s *pipeSource, c *pipeCursor) {
 		if s.ahead == 1 {
 			s.firstAheadMs, s.lastAheadMs = noTime, noTime
 		}
-		if !r.inFuture(ms) { // those are believed only in a run: see trustsFutureTime
-			s.lastAheadMs = ms
+		if !c.outlier {
+			s.lastAheadMs = max(s.lastAheadMs, ms)
 			if s.firstAheadMs == noTime {
 				s.firstAheadMs = ms
 			}
@@ -106,6 +104,22 @@ func (r *Executor) noteTime(s *pipeSource, c *pipeCursor) {
 	}
 }
 
+// noteOldStamps looks at the last message that was read of each partition, since steps of the old format do not say
+// whose timestamps they had. One that cannot be read says nothing.
+func (r *Executor) noteOldStamps() {
+	r.clockMs, r.logMs = r.env.Stamp(), r.env.Now()
+	for i := range r.sources {
+		s := &r.sources[i]
+		for _, c := range s.cursors {
+			last := scanPage{large: 1}
+			if c.read > 0 && r.fill(&last, c.between(c.read-1, c.read, false), 1, 1) == nil && last.messages != nil {
+				r.noteStamp(s, &last.messages[0])
+			}
+		}
+	}
+}
+
+// noteStamp notes a timestamp that the server's clock cannot have given.
 func (r *Executor) noteStamp(s *pipeSource, m *pageMessage) {
 	age := int64(m.frameMs - m.timeMs)
 	lead := int64(r.logMs) - int64(r.clockMs)
@@ -192,6 +206,10 @@ func (r *Executor) timeWithoutMessages(s *pipeSource, needMs int64) (ms, waitMs 
 // timeByClock is for a source whose messages the server stamps: none can come that is older than its clock.
 func (r *Executor) timeByClock(s *pipeSource, needMs int64) (ms, waitMs int64) {
 	if s.hasOwnTimes() {
+		return noTime, math.MaxInt64
+	}
+	// A side of a join that has shown no timestamps is probably like the other: its import may be still to come.
+	if r.paced != nil && s.stamps == 0 && r.sources[1-s.index].hasOwnTimes() {
 		return noTime, math.MaxInt64
 	}
 	// If all its messages are from before a restart, producers with their own times may still be reconnecting.

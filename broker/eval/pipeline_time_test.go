@@ -218,3 +218,77 @@ func TestAClockStepCarriesItsStamp(t *testing.T) {
 		t.Errorf("%v, %q, stamped %d", err, s.rows, last.TimeMs)
 	}
 }
+
+// A program writes its data, and then times ahead that close the windows. In whichever partitions they are, the highest
+// one counts, and nothing that was written before it contradicts it.
+func TestTimesAheadCloseTheWindowsOfAllPartitions(t *testing.T) {
+	const minute = 60_000
+	var simulation []string
+	for i := range 100 {
+		simulation = append(simulation, timed(startMs+i*5*minute+1, startMs+i*5*minute+2)...)
+	}
+	flush, soon := timed(startMs+10*minute, startMs+10*minute+1), timed(startMs+2000, startMs+2001)
+	for name, c := range map[string]struct {
+		ahead [2][]string
+		rows  int
+	}{
+		"in the partition that ends first": {[2][]string{flush}, 1},
+		"before a lower one":               {[2][]string{flush, soon}, 2},
+		"for many hours":                   {[2][]string{nil, simulation}, 100},
+	} {
+		f := newStore(t, 2, "l")
+		now := f.stopClock()
+		s := f.pipeline("p", counting(`"size_ms":60000,"ts_field":"ts"`), "l")
+		for p := range 2 {
+			f.produceTo("l", p, timed(startMs-200+100*p, startMs-100+100*p)...)
+		}
+		for p, lines := range c.ahead {
+			f.produceTo("l", p, lines...)
+		}
+		for range 3 {
+			s.drain()
+			*now += trustPauseMsMin
+			s.age(time.Minute)
+		}
+		if len(s.rows) != c.rows || s.counts.Late != 0 {
+			t.Errorf("%s: %d rows, %d late; it waits for %s", name, len(s.rows), s.counts.Late, s.waits())
+		}
+	}
+}
+
+// Two topics are imported one after the other, with their old timestamps.
+func TestAnEmptySideWaitsForItsImport(t *testing.T) {
+	f := newStore(t, 1, "l", "r")
+	f.stopClock()
+	s := f.pipeline("p", joining(`"size_ms":1000`), "l", "r")
+	for _, topic := range []string{"l", "r"} {
+		f.topic(topic).Partition(0).NoteStamps(engine.OwnStamps)
+		for ms := uint64(10_000); ms < 100_000; ms += 10_000 {
+			f.produceRecord(topic, record.Record{TimeMs: ms, Value: []byte(`{"id":1}`)})
+		}
+		s.drain()
+	}
+	if len(s.rows) != 9 || s.counts.Late != 0 || strings.Contains(strings.Join(s.rows, ""), "null") {
+		t.Errorf("%d late, %q", s.counts.Late, s.rows)
+	}
+}
+
+// Steps of the old format do not say whose timestamps the messages had, so the last message must.
+func TestAnImportGoesOnAfterAnUpgrade(t *testing.T) {
+	for timeMs, rows := range map[uint64]int{1000: 0, startMs: 1} {
+		f := newStore(t, 1, "l")
+		now := f.stopClock()
+		f.env.Journals = func() bool { return false }
+		s := f.pipeline("p", counting(`"size_ms":1000`), "l")
+		f.produceRecord("l", record.Record{TimeMs: timeMs, Value: []byte(`{}`)})
+		s.drain()
+		f.env.Journals = func() bool { return true }
+		s.restart()
+		*now += 3600e3
+		s.age(time.Hour)
+		s.drain()
+		if len(s.rows) != rows {
+			t.Errorf("a message of %d: %q", timeMs, s.rows)
+		}
+	}
+}
