@@ -28,7 +28,12 @@ func (p *pipeline) sendLetters(out *engine.Partition) (done bool) {
 		p.wait("")
 		return true
 	}
-	letters, of := p.letters, p.Pipeline
+	// To the topic that it has now, since a change is the way out if they cannot be written.
+	letters, of := p.letters, l.engine.PipelineByID(p.ID())
+	if of == nil || of.Spec().DeadLetters.Topic == 0 {
+		p.onLettersSent(letters, nil)
+		return true
+	}
 	c, cancel := l.NewCall(Request{Access: LeaderOnly})
 	go func() {
 		defer cancel()
@@ -59,9 +64,9 @@ func (p *pipeline) onLettersSent(letters *pipelineLetters, err error) {
 // writeLetters appends dead letters unless the pipeline's writer in that partition says that they are there. The writer
 // has the pipeline's name, so that one which is created again and again leaves only one behind.
 func (c *Call) writeLetters(p *engine.Pipeline, letters *eval.DeadLetters) error {
-	writer := "pipeline:" + p.Spec().Name
-	return c.write(letters.Into, func(l *Loop) (command, error) {
-		into := l.engine.Partition(letters.Into)
+	writer, stream := "pipeline:"+p.Spec().Name, p.Spec().DeadLetters
+	return c.write(stream, func(l *Loop) (command, error) {
+		into := l.engine.Partition(stream)
 		if into == nil {
 			return command{}, errLettersTopicDeleted
 		}

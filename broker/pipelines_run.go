@@ -86,7 +86,9 @@ func (r *pipelines) reconcile() {
 	}
 	if journals := l.broker.env.Journals(); journals != r.journals {
 		r.journals = journals
-		r.retryOldFailures()
+		if journals {
+			r.onJournals()
+		}
 	}
 	if changes := l.engine.TopicChanges(); r.due || changes != r.topicChanges || !slices.Equal(all, r.listed) {
 		r.listed, r.topicChanges = all, changes
@@ -102,10 +104,13 @@ func (r *pipelines) reconcile() {
 	}
 }
 
-// retryOldFailures starts the pipelines again that may have failed only by the limits of the old steps.
-func (r *pipelines) retryOldFailures() {
+// onJournals wakes the pipelines when the last node is upgraded. Only now may the clock close their windows, and one
+// that has failed may have done so only by the limits of the old steps.
+func (r *pipelines) onJournals() {
+	r.due = true
 	for _, p := range r.running {
-		if r.journals && p.state == stateFailed && !p.report.Journaled {
+		p.notified = true
+		if p.state == stateFailed && !p.report.Journaled {
 			r.stop(p)
 		}
 	}
@@ -155,6 +160,9 @@ func (r *pipelines) update(of *engine.Pipeline) *pipeline {
 			out.NoteStamps(engine.OwnStamps)
 		}
 	case p.Pipeline != of:
+		if p.step != nil && p.state == stateWaiting && of.Spec().Revision != p.Spec().Revision {
+			p.wait("") // the new definition may make a step that can be written
+		}
 		p.Pipeline, p.notified = of, true
 		p.restart.WantedBytes, p.startAfter = 0, 0
 	}
@@ -242,6 +250,8 @@ func (p *pipeline) onError(err error) {
 	failure, failed := errors.AsType[*eval.Failure](err)
 	shortage, short := errors.AsType[*eval.MemoryShortage](err)
 	switch {
+	case failed && p.executor.Spec().Revision < p.Spec().Revision: // it was replaced meanwhile
+		p.wait("")
 	case failed:
 		p.failedBy = failure.Message
 		p.fail(failure.Reason)

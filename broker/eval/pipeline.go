@@ -98,6 +98,9 @@ func NewExecutor(env *Env, p *engine.Pipeline, from engine.PipelineProgress) *Ex
 	}
 }
 
+// Spec is the newest specification that the executor has seen.
+func (r *Executor) Spec() *engine.PipelineSpec { return r.pipe.Spec() }
+
 // Close returns the executor's memory to the budget.
 func (r *Executor) Close() { r.claim.resize(0) }
 

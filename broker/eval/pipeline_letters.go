@@ -10,7 +10,6 @@ import (
 
 // DeadLetters are the late and skipped messages of one step.
 type DeadLetters struct {
-	Into    record.Stream
 	Serial  uint64 // grows from step to step, and is the same in a replay
 	Records []record.Record
 	Size    int // in a batch
@@ -53,5 +52,5 @@ func (r *Executor) takeLetters() *DeadLetters {
 	if r.letters == nil {
 		return nil
 	}
-	return &DeadLetters{r.pipe.Spec().DeadLetters, r.journalNext, r.letters, r.lettersBytes}
+	return &DeadLetters{r.journalNext, r.letters, r.lettersBytes}
 }
