@@ -57,6 +57,7 @@ type Options struct {
 	RetentionPause time.Duration  // between checks of the retention policies
 	BackupStore    objstore.Store // in place of the one that the settings name
 	SessionBytes   int            // in place of the budget's share
+	PipelineBytes  int64          // likewise
 	// Simulated keeps the server from reading its process and its machine: /proc and /sys, the limit of open files, and
 	// the statistics of Go's runtime. They would differ between two runs with one seed.
 	Simulated bool
@@ -176,7 +177,7 @@ func (s *Server) brokerOptions() broker.Options {
 		Window: st.window(), CommitTimeoutNs: int64(c.CommitTimeout), BusyPollNs: busyPollNs(s.o.root(), c, cores),
 		AutoCreate: c.AutoCreate, DefaultPartitions: uint32(c.PartitionsDefault), GroupRetention: c.GroupRetention,
 		Recovered: st.checkpoints.newest.Load(), Memory: c.Budget(), MemoryFull: st.memoryFull,
-		PipelineBytes: c.PipelineBytes(),
+		PipelineBytes: cmp.Or(s.o.PipelineBytes, c.PipelineBytes()),
 		ClockNotes:    st.loadClockNotes(), KeepClockNotes: st.keepClockNotes, UploadBytes: c.UploadBytes,
 		TagTopics: s.servesKafka(), RestoredTo: st.restoredTo(), CompressBatches: c.CompressBatches,
 		RunnersFit: broker.RunnersFor(c.HeapBytes()), ExplainMemory: s.explainMemory,

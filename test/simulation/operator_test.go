@@ -260,6 +260,7 @@ func jumpClock(n *node, d time.Duration) {
 		for _, m := range ahead {
 			m.skew = 365 * 24 * time.Hour
 		}
+		s.clockBackAt = latest(s.clockBackAt, time.Now().Add(d+lateBy))
 		time.Sleep(d)
 		for _, m := range ahead {
 			m.skew = 0

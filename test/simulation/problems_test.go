@@ -34,6 +34,7 @@ var causes = map[health.Kind][]string{
 
 	health.GroupLoss: nil, health.GroupAtRisk: nil, health.GroupUnread: nil, health.RepeatedCommit: nil,
 	health.Routes: nil, health.Certificate: nil, health.Tokens: nil, health.MixedVersions: nil,
+	health.PipelineLoss: nil, health.PipelineRights: nil, health.PipelineMemory: {"crowded-pipelines"},
 	health.Idempotency: {"evicted-sessions"},
 }
 
@@ -72,7 +73,7 @@ func (s *site) watchProblems() {
 			s.note("%s has the problem %s: %s", n.name, p.Kind, p.Reason)
 			needed, particular := causes[p.Kind]
 			particular = particular || (p.Kind == health.ConnLimit && !s.fleetLimits)
-			if !aboutLosses(p) && (len(s.made) == 0 || (particular && !s.had(needed...))) {
+			if !aboutLosses(p) && !s.aboutFlows(p) && (len(s.made) == 0 || (particular && !s.had(needed...))) {
 				s.found("%s has a problem without a cause: %+v", n.name, p)
 			}
 			s.resumeIfDiverged(p)
@@ -89,6 +90,7 @@ func (s *site) checkNoProblems() (err error) {
 	for _, p := range list.Problems {
 		stays := slices.Contains(lasting, p.Kind) && s.had(causes[p.Kind]...)
 		stays = stays || (p.Kind == health.Elections && s.had("other-timeouts")) // The nodes warn of those settings.
+		stays = stays || s.aboutFlows(p)
 		if !stays && !aboutLosses(p) && !(p.Kind == health.BackupUpkeep && s.had("harmed-store")) {
 			err = errors.Join(err, fmt.Errorf("%+v", p))
 		}

@@ -30,14 +30,14 @@ var anything = theme{name: "anything", nodes: []int{1, 1, 3}}
 var (
 	catchingUp = theme{
 		name: "catching up", nodes: []int{3, 3, 3, 3, 3, 5},
-		work:   "compaction keys errands compressed",
+		work:   "compaction keys errands compressed outer-join",
 		faults: "missed-change transfer checkpoint kill power",
 		drill: "absence absence wipe damage damage last-copy last-copy lost-file sidecar overflow raft-state " +
 			"behind-backup stalled-leader stalled-leader",
 	}
 	handOvers = theme{
 		name: "hand-overs", nodes: []int{3},
-		work:   "bursts claims errands linearizable",
+		work:   "bursts claims errands linearizable devices",
 		faults: "kill freeze busy transfer reset slow-disk",
 		drill: "workers stranded-leader stranded-leader failed-transfer failed-transfer failed-transfer " +
 			"failed-transfer brief-leader stalled-leader stalled-leader stalled-leader hung-disk kill cut-roll " +
@@ -45,13 +45,21 @@ var (
 	}
 	restores = theme{
 		name: "restores", nodes: []int{1},
-		work:   "retention keys bursts",
+		work:   "retention keys bursts windows",
 		faults: "rude-store full-store power-in-backup stop behind-backup",
 		drill: "readers restore restore-if-empty harmed-store harmed-store rude-store power-in-backup " +
 			"damage sidecar cut-roll cut-rewrite cut-rewrite erase frozen-member " +
 			"stalled-leader stalled-leader stalled-leader",
 	}
 )
+
+var streamProcessing = theme{
+	name: "pipelines", nodes: []int{1, 1, 3},
+	subject: "windows outer-join devices meters",
+	work:    "windows outer-join devices meters",
+	faults: "kill power blackout stop transfer isolate clock full-disk slow-disk checkpoint restore overflow " +
+		"crowded-pipelines",
+}
 
 // themes take turns from seed to seed.
 var themes = []theme{
@@ -68,6 +76,7 @@ var themes = []theme{
 		work:    "bursts background atomic errands patient",
 		faults:  "power freeze busy transfer isolate cut split one-witness full-disk",
 	},
+	streamProcessing,
 	{
 		name: "fleets", nodes: []int{1, 1, 1, 3},
 		subject: "fleet fleet gateway",
@@ -106,6 +115,7 @@ var themes = []theme{
 		work:    "retention compaction keys bursts",
 		faults:  "rude-store full-store power-in-backup harmed-store checkpoint erase stop",
 	},
+	streamProcessing,
 }
 
 // themeOf also checks the themes' names, of which a wrong one would only make runs weaker.

@@ -29,6 +29,10 @@ var (
 	brokerBatchBytes int
 	//go:linkname cacheEntries ayder/raftlog.cacheEntries
 	cacheEntries int
+	//go:linkname pipePieceBytesMax ayder/broker/eval.pipePieceBytesMax
+	pipePieceBytesMax int
+	//go:linkname pipeRowsBytes ayder/broker/eval.pipeRowsBytes
+	pipeRowsBytes int
 )
 
 // shrinkLimits makes most limits so small that a short run meets them. Each keeps its value in some runs, because one
@@ -45,6 +49,14 @@ func (w *world) shrinkLimits() {
 	w.note("summaries have %d segments, %d sidecars are open, steps inline %d bytes, points follow %d steps, "+
 		"%d entries are cached, and one write in %d is short",
 		summarySegments, sidecarsMax, inlineBytes, stepsMin, cacheEntries, w.shortWriteOneIn)
+}
+
+// shrinkPipelines makes a small state large: its save takes many steps, and so do the rows of one window.
+func (w *world) shrinkPipelines() {
+	if len(w.flows) == 1 {
+		pipePieceBytesMax, pipeRowsBytes = pick(pipePieceBytesMax, 64, 64, 512), pick(pipeRowsBytes, 300, 300, 2000)
+		w.note("a pipeline's step has %d bytes of state, or %d of rows", pipePieceBytesMax, pipeRowsBytes)
+	}
 }
 
 // sized is a size in this world.

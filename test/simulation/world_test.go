@@ -82,8 +82,12 @@ type world struct {
 	logged     chan *node        // gets a node of the main site when its server logs, if somebody waits
 	busied     chan *sim.Process // likewise, a program that has begun something
 
-	shortWriteOneIn int  // of a disk's durable writes; 0: none
-	fewSessions     bool // a server that starts has memory for a hundred
+	skews       [2]time.Duration // the least and the greatest that any clock has had
+	clockBackAt time.Time        // until when a clock that was set back by over a minute may be felt; zero: none was
+
+	pipelineBytes   int64 // that a server which starts has for them; 0: as usual
+	shortWriteOneIn int   // of a disk's durable writes; 0: none
+	fewSessions     bool  // a server that starts has memory for a hundred
 
 	// The load, and its model.
 	writing   bool
@@ -91,6 +95,7 @@ type world struct {
 	messages  []*message
 	orders    *ledger
 	writers   []*writer
+	flows     []*flow
 	moveTopic func(time.Duration) // of the workload "moved"
 	gateway   *gateway            // of the workload "gateway"
 	checks    []check

@@ -13,6 +13,8 @@ var variableLimits = []struct{ file, name, kind string }{
 	{"backup/archive/archive.go", "inlineBytes", "int64"},
 	{"backup/archive/archive.go", "stepsMin", "int64"},
 	{"broker/limits.go", "BatchBytes", "int"},
+	{"broker/eval/limits.go", "pipePieceBytesMax", "int"},
+	{"broker/eval/limits.go", "pipeRowsBytes", "int"},
 	{"raftlog/limits.go", "cacheEntries", "int"},
 }
 
