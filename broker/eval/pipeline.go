@@ -251,6 +251,7 @@ func (r *Executor) discard(watermarkMs [engine.PipelineInputsMax]int64) error {
 	}
 	d.op.Upgrade()
 	for i := 0; i < len(spec.Inputs) && d.windows != nil && err == nil; i++ {
+		r.sources[i].ahead = 0 // or a wrong time would be believed again
 		if watermarkMs[i] == noTime {
 			continue
 		}

@@ -161,14 +161,12 @@ func (r *Executor) appendTimes(b []byte) []byte {
 	for i := range r.pipe.Spec().Inputs {
 		t := &r.sources[i].sourceTime
 		b = binary.AppendUvarint(append(b, byte(t.stamps)), t.punctual)
-		if t.punctual == 0 {
-			continue
+		if t.punctual > 0 {
+			b = binary.AppendVarint(binary.AppendVarint(b, t.punctualMs), t.punctualMs-t.punctualSinceMs)
 		}
-		b = binary.AppendVarint(b, t.punctualMs)
-		b = binary.AppendVarint(b, t.punctualMs-t.punctualSinceMs)
 		b = binary.AppendUvarint(b, t.ahead)
 		if t.ahead > 0 {
-			b = binary.AppendVarint(binary.AppendVarint(b, t.firstAheadMs), t.lastAheadMs)
+			b = binary.AppendVarint(binary.AppendVarint(b, t.firstAheadMs), t.highestAheadMs)
 		}
 	}
 	return b
@@ -180,9 +178,9 @@ func (r *Executor) readTimes(d *codec.Reader) {
 		if t.punctual > 0 {
 			t.punctualMs = d.Varint()
 			t.punctualSinceMs = t.punctualMs - d.Varint()
-			if t.ahead = d.Uvarint(); t.ahead > 0 {
-				t.firstAheadMs, t.lastAheadMs = d.Varint(), d.Varint()
-			}
+		}
+		if t.ahead = d.Uvarint(); t.ahead > 0 {
+			t.firstAheadMs, t.highestAheadMs = d.Varint(), d.Varint()
 		}
 		r.sources[i].sourceTime = t
 	}

@@ -17,10 +17,10 @@ import (
 type sourceTime struct {
 	stamps engine.Stamps // of the messages so far
 
-	punctual                    uint64 // messages, since one that was ahead was last believed
-	punctualSinceMs, punctualMs int64  // when the first and the last of them arrived
-	ahead                       uint64 // messages that were not believed, since the last punctual one
-	firstAheadMs, lastAheadMs   int64  // the first and the highest of their times, without outliers
+	punctual                     uint64 // messages, since one that was ahead was last believed
+	punctualSinceMs, punctualMs  int64  // when the first and the last of them arrived
+	ahead                        uint64 // messages that were not believed, since the last punctual one
+	firstAheadMs, highestAheadMs int64  // the first and the highest of their times, without outliers
 }
 
 // oddStamps is a bit beside those of engine.Stamps: a message's timestamp is far from its frame's time.
@@ -60,8 +60,8 @@ func (r *Executor) isTooFarAhead(aheadMs int64) bool {
 	return r.times.MaxAheadMs != nil && aheadMs > *r.times.MaxAheadMs
 }
 
-// trustAtMs is when times ahead will be believed, unless a punctual message comes first. The longer and the more the
-// punctual ones were, the later that is. The silence counts only while this executor could have heard them.
+// trustAtMs is when times ahead will be believed, unless a punctual message comes first. The more punctual ones there
+// were, and the longer they have been coming, the later that is.
 func (r *Executor) trustAtMs(s *pipeSource) int64 {
 	if s.ahead >= min(trustFactor*s.punctual, trustAheadMax) {
 		return math.MinInt64
@@ -87,16 +87,15 @@ func (r *Executor) noteTime(s *pipeSource, c *pipeCursor) {
 		}
 		s.punctual++
 		s.ahead = 0
-	case s.punctual < strayRun:
-	case !c.stray:
-		s.sourceTime = sourceTime{stamps: s.stamps}
-	default:
+	case !c.stray && s.punctual >= strayRun: // those that were not believed before it now are: see timeAhead
+		s.punctual, s.punctualMs = 0, 0
+	case c.stray && (s.punctual >= strayRun || !c.outlier):
 		s.ahead++
 		if s.ahead == 1 {
-			s.firstAheadMs, s.lastAheadMs = noTime, noTime
+			s.firstAheadMs, s.highestAheadMs = noTime, noTime
 		}
 		if !c.outlier {
-			s.lastAheadMs = max(s.lastAheadMs, ms)
+			s.highestAheadMs = max(s.highestAheadMs, ms)
 			if s.firstAheadMs == noTime {
 				s.firstAheadMs = ms
 			}
@@ -250,17 +249,18 @@ func (r *Executor) timeWhenIdle(s *pipeSource, needMs int64) (ms, waitMs int64) 
 // timeAhead is for times that were ahead and have not been contradicted. They come true with the clock, or are believed
 // when the punctual messages have stopped.
 func (r *Executor) timeAhead(s *pipeSource, needMs int64) (ms, waitMs int64) {
-	if s.ahead == 0 || s.lastAheadMs == noTime || s.lastAheadMs < needMs {
+	if s.ahead == 0 || s.highestAheadMs == noTime || s.highestAheadMs < needMs {
 		return noTime, math.MaxInt64
 	}
 	clockMs := int64(r.clockMs)
-	// The punctual ones could not come while the server was down.
-	trustMs := max(r.trustAtMs(s), clockMs-(netpoll.Now()-r.startedAt)/1e6+trustPauseMsMin)
+	// The punctual ones could not come while the server was down, and lower times may still come in other partitions.
+	quietAt := max(r.startedAt+trustPauseMsMin*1e6, s.grewAt+int64(pipeIdleAfter))
+	trustMs := max(r.trustAtMs(s), clockMs+(quietAt-netpoll.Now())/1e6)
 	switch {
 	case clockMs >= trustMs:
-		return s.lastAheadMs, 0
+		return s.highestAheadMs, 0
 	case clockMs >= s.firstAheadMs:
-		return min(clockMs, s.lastAheadMs), min(trustMs, needMs) - clockMs
+		return min(clockMs, s.highestAheadMs), min(trustMs, needMs) - clockMs
 	}
 	return noTime, min(trustMs, s.firstAheadMs) - clockMs
 }

@@ -292,3 +292,23 @@ func TestAnImportGoesOnAfterAnUpgrade(t *testing.T) {
 		}
 	}
 }
+
+// A simulation writes one partition and then the other, and is believed only in the middle of the second.
+func TestBelievingATimeAheadForgetsNoneBeforeIt(t *testing.T) {
+	f := newStore(t, 2, "l")
+	f.stopClock()
+	s := f.pipeline("p", counting(`"size_ms":100,"ts_field":"ts"`), "l")
+	s.age(time.Minute)
+	f.produceTo("l", 0, append(timed(startMs-20, startMs), timed(startMs+1000, startMs+1001)...)...)
+	for from := startMs + 1; from < startMs+500; from += 100 {
+		s.neverIdle()
+		f.produceTo("l", 1, timed(from, from+100)...)
+		s.drain()
+	}
+	s.restart()
+	s.age(time.Minute)
+	s.drain()
+	if len(s.rows) != 7 || s.counts.Late != 0 {
+		t.Errorf("%d rows, %d late; it waits for %s", len(s.rows), s.counts.Late, s.waits())
+	}
+}
