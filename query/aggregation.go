@@ -45,7 +45,8 @@ type aggregation struct {
 	formerKey []byte
 	digits    []byte // of the decimal at hand
 	canonical canonicalizer
-	near      []int32 // the cells that the closing window may have
+	near      []int32 // the cells that the closing window may have, in the order of their tree
+	ofRow     []int32 // those that it has
 
 	textMax   int // bytes of an aggregate, and of all of a batch run
 	cellShown int // bytes of an aggregate without its group, about
@@ -53,7 +54,8 @@ type aggregation struct {
 }
 
 const (
-	// What limits count. They are fixed, because a step of a pipeline must be replayed as it ran.
+	// What a group, a cell and a measure count towards a memory limit. These are not their sizes in memory, and must
+	// not change: a step of a pipeline must be replayed as it ran.
 	groupBytes = 128
 	cellBytes  = 56
 	sumBytes   = 96
@@ -95,7 +97,7 @@ func (a *aggregation) footprint() footprint {
 		plus(a.closing.footprint(a.closing.len))
 }
 
-// spread bounds the range of a cell: its last window starts less than this after its first.
+// spread bounds the range of a cell: its last window starts less than so many milliseconds after its first.
 func (a *aggregation) spread() int64 {
 	if a.upgraded {
 		return a.q.window.size
@@ -364,6 +366,7 @@ func (a *aggregation) shrunk() *aggregation {
 		a.formerKey = nil
 		a.digits = nil
 		a.canonical = canonicalizer{}
+		a.near, a.ofRow = nil, nil
 		clear(a.clones)
 		return a
 	}

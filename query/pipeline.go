@@ -39,7 +39,7 @@ type queryOperator struct {
 	loading  int32  // the group of the last one
 }
 
-// Operator makes what runs the query for good. The error is a *RequestError: the query has no end to wait for.
+// Operator makes the query run continuously. The error is a *RequestError: it aggregates without a window.
 func (q *Query) Operator() (Operator, error) {
 	if len(q.measures) > 0 && q.window.none() {
 		return nil, badQuery("window", "is required: a continuous query emits one result per window")
@@ -66,6 +66,7 @@ func (o *queryOperator) MemoryBytes() int {
 	n := operatorBaseBytes + len(o.values)*operatorPathBytes + cap(o.row)
 	if a := o.groups; a != nil {
 		n += a.footprint().held + cap(a.key) + cap(a.formerKey) + cap(a.canonical.out) + cap(a.canonical.spare)
+		n += 4 * (cap(a.near) + cap(a.ofRow))
 	}
 	return n
 }
@@ -292,7 +293,7 @@ func (o *queryOperator) closeNext(emit func(Row)) (err error) {
 		row.Key = o.q.appendKeyText(nil, a.keys.get(g.key), true)
 	}
 	emit(row)
-	a.closeNext(cells)
+	a.closeNext()
 	o.worked = true
 	return nil
 }

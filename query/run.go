@@ -310,12 +310,11 @@ func (r *execution) finish() (*Result, error) {
 		if len(r.result.aggregates) > 0 {
 			r.result.aggregates = append(r.result.aggregates, ',')
 		}
-		cells := a.cellsOfNext()
 		var err error
-		if r.result.aggregates, err = a.appendAggregate(r.result.aggregates, g, cells); err != nil {
+		if r.result.aggregates, err = a.appendAggregate(r.result.aggregates, g, a.cellsOfNext()); err != nil {
 			return nil, err
 		}
-		a.closeNext(cells)
+		a.closeNext()
 		if len(r.result.aggregates) > a.textMax {
 			return nil, errAggregatesTooLarge
 		}

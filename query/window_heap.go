@@ -108,7 +108,7 @@ func (a *aggregation) sift(id, place int32) {
 
 func (a *aggregation) put(id, place int32) { *a.closing.at(place), a.groups.at(id).place = id, place }
 
-// cellsOfNext returns the cells of the next row. They are valid until closeNext.
+// cellsOfNext returns the cells of the next row. They are valid until closeNext, which must follow.
 func (a *aggregation) cellsOfNext() []int32 {
 	s, g := &a.cells, a.next()
 	if a.q.window.sessions() {
@@ -116,28 +116,41 @@ func (a *aggregation) cellsOfNext() []int32 {
 		return a.near
 	}
 	a.near = s.appendUntil(a.near[:0], g.root, g.start+a.spread())
-	cells := a.near[:0]
+	a.ofRow = a.ofRow[:0]
 	for _, c := range a.near {
 		if s.at(c).first == g.start {
-			cells = append(cells, c)
+			a.ofRow = append(a.ofRow, c)
 		}
 	}
-	return cells
+	return a.ofRow
 }
 
-// closeNext forgets the window of the next row, whose cells these are, and its group if that was the last.
-func (a *aggregation) closeNext(cells []int32) {
-	id, w := *a.closing.at(0), &a.q.window
+// closeNext forgets the window of the next row, and its group if that was the last.
+//
+// A cell that later windows share moves on to the next of them. If there is a cell with that range already, it is the
+// next in the tree's order, so a window of a thousand cells needs no search for each.
+func (a *aggregation) closeNext() {
+	s, w := &a.cells, &a.q.window
+	id := *a.closing.at(0)
 	g := a.groups.at(id)
-	for _, c := range cells {
-		at := a.cells.at(c)
-		if w.sessions() || at.first == at.last {
+	shared := none // a cell of the window after this one
+	for i, c := range a.near {
+		at, next := s.at(c), a.near[min(i+1, len(a.near)-1)]
+		switch {
+		case at.first != g.start:
+		case w.sessions() || at.first == at.last:
 			a.dropCell(g, c)
-		} else if same := a.findCell(id, at.first+w.advance, at.last); same != none {
-			a.mergeCells(g, same, c)
-		} else {
-			a.cells.setRange(at, at.first+w.advance, at.last)
+		case s.at(next).first == at.first+w.advance && s.at(next).last == at.last:
+			a.mergeCells(g, next, c)
+			shared = next
+		default:
+			s.setRange(at, at.first+w.advance, at.last)
+			shared = c
 		}
+	}
+	if shared != none {
+		a.scheduleAt(id, shared)
+		return
 	}
 	if g.root != none {
 		a.schedule(id)
