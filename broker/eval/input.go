@@ -179,7 +179,7 @@ func (in *Input) ForPipeline() engine.PipelineInput {
 // progress is how many messages have been read, and how many are to be read in all.
 func (in *Input) progress() (read, all uint64) {
 	for _, e := range in.extents {
-		read, all = read+e.next-e.first, all+e.end-e.first
+		read, all = read+e.next-e.first, all+e.end+e.unsought-e.first
 	}
 	all = min(all, uint64(*in.source.Limit))
 	return min(read, all), all

@@ -29,9 +29,10 @@ const (
 
 // Limits of time ranges.
 const (
-	seekLatenessMs = 60_000          // how far past its end a range is read, unless the source says
-	seekEndRun     = 16              // messages in a row beyond that, which end it
-	seekOvertime   = 5 * time.Second // after its time is up, until an evaluation that still seeks fails
+	seekLatenessMs  = 60_000          // how far past its end a range is read, unless the source says
+	seekEndRun      = 16              // messages in a row beyond that, which end it
+	seekEndMessages = 16 << 10        // that are looked through for the end, ahead of the scan
+	seekOvertime    = 5 * time.Second // after its time is up, until an evaluation that still seeks fails
 )
 
 // Memory for each partition of a pattern.

@@ -187,3 +187,33 @@ func TestATimeRangeIsSought(t *testing.T) {
 		}
 	}
 }
+
+// The index cannot find the end of a range in imported history. If each page looked for it first, paging through the
+// range would take quadratic time.
+func TestTheEndOfAnImportedRangeIsSoughtAsItIsRead(t *testing.T) {
+	const sections, each = 200, 1000
+	const from, to = 1, 150_001
+	var r countingReader
+	for i := range uint64(sections) {
+		r.add(1e9, 0, timesFrom(from+i*each, each)...)
+	}
+	r.add(1e9, 0, from) // too late
+	for _, c := range []struct{ wanted, found, visitsMax int }{{1, 1, 25}, {to, to - from, 3 * sections}} {
+		s := r.scanOf(&query.Source{ToTsMs: new(uint64(to)), AllowedLatenessMs: new(int64(0))}, 1)
+		s.within, r.visits = new(s.times()), 0
+		testkit.Must(t, s.SeekTimes(nil, &r, s.proceed))
+		found := 0
+		for m := range s.all() {
+			if m.Offset != uint64(found) {
+				t.Fatalf("offset %d, want %d", m.Offset, found)
+			}
+			found++
+			if found == c.wanted {
+				break
+			}
+		}
+		if s.err != nil || found != c.found || r.visits > c.visitsMax {
+			t.Errorf("%+v: %d messages in %d visits: %v", c, found, r.visits, s.err)
+		}
+	}
+}

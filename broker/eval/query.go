@@ -88,7 +88,7 @@ func (in *Input) appendSource(b []byte, found *query.Result) []byte {
 	if found.Truncated { // else the offsets that are left have no messages
 		for _, e := range in.extents {
 			if !e.deleted {
-				remaining += e.end - e.resumeOffset(found.Next)
+				remaining += e.end + e.unsought - e.resumeOffset(found.Next)
 			}
 		}
 	}

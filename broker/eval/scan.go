@@ -19,6 +19,8 @@ type extent struct {
 	end    uint64 // what was visible when the request came ends here
 	next   uint64 // the first that was not shown yet
 
+	unsought uint64 // offsets from end on that may still be in the time range: see seekEnd
+
 	committed bool // first is the group's, if it has committed anything
 	headers   bool // messages are wanted with their headers
 	deleted   bool // with its topic, during the scan of a pattern
@@ -99,10 +101,13 @@ func (s *scan) fill(p *scanPage, at *extent, most, mostBytes int) error {
 			return err
 		}
 		p.keepWithin(had, *s.within)
-		if len(p.messages) > had || at.next >= at.end {
-			return nil
+		if len(p.messages) == had {
+			err = s.skipTo(at, *s.within)
 		}
-		if err := s.skipTo(at, *s.within); err != nil {
+		if err == nil && at.next >= at.end && at.unsought > 0 {
+			err = s.seekEnd(at)
+		}
+		if err != nil || len(p.messages) > had || at.next >= at.end {
 			return err
 		}
 	}

@@ -43,6 +43,9 @@ func (e searchEvaluation) answer(t *Task, w *Worker) (_ []byte, err error) {
 	}
 	// Half of what is left is for hits, whose lists may have twice the room that they need.
 	s.hitsMax = max(1, uint64(t.limits().StateBytes/2/max(1, s.unread())/(2*hitBytes)))
+	if err := s.seekEnds(); err != nil {
+		return nil, err
+	}
 	s.begin()
 	s.out = append(t.beginAnswer(), `"messages":[`...)
 	limit, err := s.run()

@@ -45,7 +45,8 @@ func (in *Input) SeekTimes(e *engine.Engine, r Reader, proceed func() error) (er
 			at.first = at.next
 		}
 		if err == nil && times.toMs <= math.MaxInt64 {
-			at.end, err = s.seekEnd(at, times.toMs+in.latenessMs())
+			at.end, at.unsought = at.next, at.end-at.next
+			err = s.seekEnd(at)
 		}
 	}
 	return err
@@ -64,13 +65,20 @@ func (s *scan) skipTo(at *extent, times timeRange) (err error) {
 	return err
 }
 
-// seekEnd returns where the partition has moved past a time, else the extent's end.
-func (s *scan) seekEnd(at *extent, pastMs uint64) (uint64, error) {
-	var first, run uint64
-	last, err := s.seek(at, pastMs, func(offset, timeMs, storedMs uint64) bool {
+// seekEnd moves the extent's end on, to where the partition has moved past the range.
+//
+// In imported history and in rocket topics that takes a look at every message. So it stops after seekEndMessages of
+// those, and is called again when the scan gets there: a page of a query does not pay for the pages after it.
+func (s *scan) seekEnd(at *extent) error {
+	pastMs, rest := s.times().toMs+s.latenessMs(), at.between(at.end, at.end+at.unsought, false)
+	var first, run, looked uint64
+	last, err := s.seek(rest, pastMs, func(offset, timeMs, storedMs uint64) bool {
 		if min(timeMs, storedMs) < pastMs {
 			run = 0
-			return false
+			if storedMs >= pastMs || storedMs == 0 { // no node's index skips these, so all stop at the same message
+				looked++
+			}
+			return looked == seekEndMessages
 		}
 		run++
 		if run == 1 {
@@ -78,10 +86,23 @@ func (s *scan) seekEnd(at *extent, pastMs uint64) (uint64, error) {
 		}
 		return run == seekEndRun
 	})
-	if last == at.end {
-		return at.end, err
+	if run == seekEndRun {
+		at.end, at.unsought = first, 0
+	} else {
+		at.end = min(last+1, rest.end)
+		at.unsought = rest.end - at.end
 	}
-	return first, err
+	return err
+}
+
+// seekEnds finds the end of every extent for good.
+func (s *scan) seekEnds() (err error) {
+	for i := range s.extents {
+		for at := &s.extents[i]; at.unsought > 0 && err == nil; {
+			err = s.seekEnd(at)
+		}
+	}
+	return err
 }
 
 // seek returns the offset of the first message from at.next on that is wanted, else at.end. Those before sinceMs may be
