@@ -222,7 +222,8 @@ func (r *Request) canAccessPipeline(p *engine.Pipeline) bool {
 	return true
 }
 
-// Pipelines are those whose topics the token can access, by name.
+// Pipelines are those whose topics the token can access, by name. They lack the lists of partitions and topics, which
+// each pattern could have thousands of.
 func (c *Call) Pipelines() ([]PipelineStatus, error) {
 	var all []PipelineStatus
 	for _, l := range c.broker.owners {
@@ -231,8 +232,14 @@ func (c *Call) Pipelines() ([]PipelineStatus, error) {
 				return 0
 			}
 			s := l.pipelines.status(p)
+			steps = len(s.Inputs)
+			if slices.ContainsFunc(p.Spec().Inputs, func(in engine.PipelineInput) bool { return in.Pattern != nil }) {
+				steps = walkSteps // it has looked at every topic
+			}
+			s.Inputs, s.Ignored = nil, nil
+			s.Progress.Positions = nil
 			all = append(all, s)
-			return len(s.Inputs)
+			return steps
 		}
 		for left := l.engine.Pipelines(); len(left) > 0; {
 			n, err := visitSome(c, l, left, read)

@@ -93,7 +93,7 @@ func (p *pipeline) warnOfDrops() {
 func (c *Call) UnauthorizedPipelines() []*engine.Pipeline {
 	e := c.broker.Engine()
 	all := slices.DeleteFunc(slices.Clone(e.Pipelines()), func(p *engine.Pipeline) bool {
-		return p.Spec().Creator.Token == "" || p.Spec().Paused
+		return p.Spec().Creator.Token == "" || p.Spec().Paused || hasLostTopic(e, p.Spec())
 	})
 	if len(all) == 0 || c.Scope == nil {
 		return nil

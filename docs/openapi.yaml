@@ -1471,7 +1471,7 @@ paths:
               type: object
               additionalProperties: false
               properties:
-                skip_message: {type: boolean, default: false, description: 'go on without the message that has failed it, which counts as skipped; refused unless it has `can_skip`'}
+                skip_message: {type: boolean, default: false, description: 'go on without the message that has failed it, which counts as skipped; gets 400 unless the pipeline has `can_skip`'}
       responses:
         '200': {description: Resumed, content: {application/json: {schema: {$ref: '#/components/schemas/PipelineChanged'}}}}
         '307': {$ref: '#/components/responses/Redirect'}

@@ -152,13 +152,17 @@ func (r *Request) whatStays(t *engine.Topic, queues []*broker.QueueStatus) (all 
 	for _, p := range pipelines {
 		spec := p.Spec()
 		names := func(in engine.PipelineInput) bool { return in.Topic == t.ID() }
-		reads := func(in broker.InputStatus) bool { return in.Topic == t.Name() }
+		matched := false
+		for source := range spec.Inputs {
+			reads, _ := r.Engine.PipelineReads(spec, source, t)
+			matched = matched || reads
+		}
 		switch {
 		case spec.Into.Topic == t.ID() || slices.ContainsFunc(spec.Inputs, names):
 			say("pipeline %s stays with the old topic: a new one begins without its position and windows", spec.Name)
 		case spec.DeadLetters.Topic == t.ID():
 			say("pipeline %s writes its dead letters to it: give it another topic", spec.Name)
-		case slices.ContainsFunc(p.Inputs, reads):
+		case matched:
 			say("pipeline %s reads it through a pattern: if that matches the new topic, it reads all messages again, "+
 				"and otherwise no more", spec.Name)
 		}

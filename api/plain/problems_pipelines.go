@@ -50,7 +50,7 @@ func memoryAdvice(m eval.MemoryUse) string {
 	if m.OfTenant {
 		others = "other pipelines of its tenant"
 	}
-	return "raise --memory-limit, delete " + others + ", or give it fewer groups or shorter windows " +
+	return "raise --memory-limit, pause or delete " + others + ", or give it fewer groups or shorter windows " +
 		"(ayder pipeline replace)"
 }
 

@@ -203,7 +203,7 @@ groups:
           description: Resume it, or remove what holds it up, or keep messages longer.
 
       - alert: AyderPipelineMemory
-        expr: ayder_pipelines_memory_bytes / ayder_pipelines_memory_limit_bytes >= 0.8
+        expr: ayder_pipelines_memory_bytes / (ayder_pipelines_memory_limit_bytes > 0) >= 0.8
         for: 5m
         labels: {severity: warning}
         annotations:

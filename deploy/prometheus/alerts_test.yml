@@ -91,6 +91,8 @@ tests:
     input_series:
       - {series: 'ayder_pipelines_memory_bytes{instance="a"}', values: 79x3 85x9}
       - {series: 'ayder_pipelines_memory_limit_bytes{instance="a"}', values: 100x13}
+      - {series: 'ayder_pipelines_memory_bytes{instance="unlimited"}', values: 85x13}
+      - {series: 'ayder_pipelines_memory_limit_bytes{instance="unlimited"}', values: 0x13}
     alert_rule_test:
       - {eval_time: 7m, alertname: AyderPipelineMemory}
       - eval_time: 10m

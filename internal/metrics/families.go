@@ -247,7 +247,7 @@ var families = []family{
 		func(p *Pipeline) float64 { return float64(p.MemoryBytes) }),
 	gauge("pipelines_memory_bytes", "Memory that the states of all pipelines have reserved.",
 		func(s *Sample) float64 { return float64(s.PipelineMemory) }),
-	gauge("pipelines_memory_limit_bytes", "The most that they may reserve.",
+	gauge("pipelines_memory_limit_bytes", "The most that they may reserve; 0 is no limit.",
 		func(s *Sample) float64 { return float64(s.PipelineMemoryLimit) }),
 
 	perQueueGroup("waiting", "Messages waiting for a worker.",

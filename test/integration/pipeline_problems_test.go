@@ -1,8 +1,10 @@
 package integration
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"ayder/server/servertest"
 	"ayder/test/testkit"
@@ -35,6 +37,7 @@ func startForPipelines(t *testing.T, topics ...string) (*servertest.Server, bear
 
 func TestMessagesThatAPipelineDropsAreReported(t *testing.T) {
 	s, c := startForPipelines(t, "in")
+	began := time.Now()
 	const counts = `"query":{"source":{"topic":"in"},"window":{"size_ms":1000,"ts_field":"at"},` +
 		`"aggregate":{"measures":[{"op":"count"}]}}}`
 	c.expect(201, `POST /broker/pipelines {"name":"drops","into":"a",`+counts)
@@ -57,7 +60,7 @@ func TestMessagesThatAPipelineDropsAreReported(t *testing.T) {
 	c.awaitText("GET /metrics", `ayder_pipeline_late_messages_total{pipeline="drops"} 2`,
 		`ayder_pipeline_skipped_messages_total{pipeline="drops"} 1`, "ayder_pipeline_lost_messages_total counter")
 	connectWith(t, s.Addr, "other").expectText(200, "GET /admin/problems", `"healthy":true`)
-	if n := strings.Count(s.Log(), "pipeline=drops"); n != 1 {
+	if n := strings.Count(s.Log(), "pipeline=drops"); n == 0 || n > 1+int(time.Since(began).Minutes()) {
 		t.Errorf("%d warnings in the log, want one a minute:\n%s", n, s.Log())
 	}
 	c.expect(200, "DELETE /broker/pipelines/drops")
@@ -109,6 +112,88 @@ func TestAPausedPipelineIsAProblemOnlyIfItLosesMessages(t *testing.T) {
 	c.awaitText("GET"+p, `"rows":1`, `"lost":2,"lost_pending":0`)
 	awaitProblems(t, s.Addr, lost)
 	c.awaitText("GET /metrics", `ayder_pipeline_lost_messages_total{pipeline="p"} 2`)
+}
+
+func TestTheAdviceForAFailedPipelineWorks(t *testing.T) {
+	s, c := startForPipelines(t, "left", "right")
+	const p = " /broker/pipelines/p"
+	large := fmt.Sprintf(`{"k":1,"text":%q}`, strings.Repeat("x", 1<<19))
+	for range 17 {
+		c.expect(200, "POST /broker/topics/left/produce?ts_ms=1 "+large)
+	}
+	c.expect(200, `POST /broker/topics/left/produce?ts_ms=5 {"k":2}`)
+	c.expect(200, `POST /broker/topics/left/produce?ts_ms=9 {"k":3}`)
+	c.expect(200, `POST /broker/topics/right/produce?ts_ms=3 {"k":0}`)
+	c.expect(200, `POST /broker/topics/right/produce?ts_ms=4 {"k":1}`) // its rows are too large
+	c.expect(200, `POST /broker/topics/right/produce?ts_ms=6 {"k":2}`)
+	c.expect(201, `POST /broker/pipelines {"name":"p","into":"out","join":{"left":{"topic":"left"},`+
+		`"right":{"topic":"right"},"on":{"left_key":"k","right_key":"k"}}}`)
+	awaitProblems(t, s.Addr, "pipeline single the pipeline p has failed: ")
+	c.awaitText("GET /admin/problems", "ayder pipeline resume p --skip-message")
+	c.awaitText("GET"+p, `"can_skip":true`)
+	c.expect(200, "POST"+p+`/resume {"skip_message":true}`)
+	c.awaitText("GET"+p, `"state":"running"`, `"skipped":1`, `"rows":1`)
+}
+
+func TestAPipelineIsAProblemBeforeAndWhileItLacksMemory(t *testing.T) {
+	t.Parallel()
+	s := servertest.Start(t, servertest.Options{Env: []string{
+		"AYDER_BEARER_TOKENS=dev:tenant@read+write+admin/t.", "AYDER_MEMORY_LIMIT=128MiB",
+	}})
+	c := connectWith(t, s.Addr, "tenant")
+	for _, side := range []string{"t.left", "t.right"} {
+		c.expect(201, `POST /broker/topics {"name":"`+side+`","partitions":1}`)
+	}
+	c.expect(200, `POST /broker/topics/t.right/produce?ts_ms=2 {"k":0}`)
+	c.expect(201, `POST /broker/pipelines {"name":"t.p","into":"t.out","join":{"left":{"topic":"t.left"},`+
+		`"right":{"topic":"t.right"},"on":{"left_key":"k","right_key":"k"}}}`)
+	const messageBytes = 1 << 19
+	_, limit := s.Broker().PipelineMemory()
+	fill := func(percentOfShare int64) {
+		for range limit / 2 * percentOfShare / 100 / messageBytes {
+			c.expect(200, fmt.Sprintf(`POST /broker/topics/t.left/produce?ts_ms=1 {"k":1,"text":%q}`,
+				strings.Repeat("x", messageBytes)))
+		}
+	}
+	fill(50)
+	c.awaitText("GET /broker/pipelines/t.p", `"lag":0`)
+	c.expectText(200, "GET /admin/problems", `"healthy":true`)
+	fill(35)
+	c.awaitText("GET /admin/problems", "the pipeline t.p may soon have to wait", "its tenant's share")
+	fill(30)
+	c.awaitText("GET /admin/problems", "the pipeline t.p is held up", "raise --memory-limit")
+	c.awaitText("GET /metrics", `ayder_pipeline_waiting{pipeline="t.p"} 1`)
+	c.expect(200, "POST /broker/pipelines/t.p/pause")
+	c.awaitText("GET /admin/problems", `"healthy":true`)
+}
+
+func TestAPipelineIsOperatedThroughAnyNode(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	g := servertest.StartCluster(t, 3, servertest.Options{})
+	const p = " /broker/pipelines/p"
+	const above = ` {"name":"p","into":"out","dead_letter_topic":"bad",` +
+		`"query":{"source":{"topic":"in"},"filter":[{"field":"n","op":"gt","value":%d}]}}`
+	do := func(request string) {
+		method, target, body, _ := route("", request).parts(nil)
+		g.MustDo(method, target, body)
+	}
+	for _, message := range []string{`{"n":1}`, "text"} {
+		g.Produce("in", 0, []byte(message))
+	}
+	do("POST /broker/pipelines" + fmt.Sprintf(above, 0))
+	connectWith(t, g.Follower().Addr(), "dev").awaitText("GET /broker/pipelines", `"rows":1`, `"skipped":1`)
+	do("POST" + p + "/pause")
+	do("PUT" + p + fmt.Sprintf(above, 2))
+
+	g.Crash(g.Leader())
+	for _, message := range []string{`{"n":2}`, `{"n":3}`} {
+		g.Produce("in", 0, []byte(message))
+	}
+	c := connectWith(t, g.Leader().Addr(), "dev")
+	c.awaitText("GET"+p, `"state":"paused"`, `"lag":2`, `"revision":1`)
+	do("POST" + p + "/resume")
+	c.awaitText("GET"+p, `"lag":0`, `"rows":2`, `"skipped":1`)
 }
 
 func TestTheDescriptionOfAPatternIsBounded(t *testing.T) {

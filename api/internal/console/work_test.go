@@ -238,7 +238,7 @@ func TestOperatingAPipeline(t *testing.T) {
 	p.press("Change")
 	p.fill("The query", fmt.Sprintf(counts, 2000))
 	p.press("Replace the definition")
-	p.sees("the open windows cannot be kept")
+	p.sees("The open windows cannot be kept")
 	p.fill("Open windows", "discard")
 	p.press("Replace the definition")
 	p.sees(`"size_ms": 2000`)

@@ -117,7 +117,8 @@ async function resume(path, p) {
 
 async function replace(path, { spec }) {
   const kind = spec.query ? 'query' : 'join';
-  const editor = h('textarea', { rows: 12, spellcheck: 'false', autocapitalize: 'off', required: true }, layOut(spec[kind]));
+  const editor = h('textarea', { rows: 12, spellcheck: 'false', autocapitalize: 'off', required: true });
+  editor.value = layOut(spec[kind]);
   const windows = select({}, [['keep', 'Keep them'], ['discard', 'Discard them without writing their rows']]);
   return await form({
     title: 'Change this pipeline', action: 'Replace the definition',
