@@ -27,9 +27,9 @@ async def _iterate(source: Stream[T]) -> AsyncGenerator[T, None]:
 
 async def _run_loop(consuming: Consuming, loop: Loop, outer: Loop | None) -> AsyncGenerator[Any, None]:
     outer = outer or consuming.loop_around(loop)
-    again = await consuming.left_by_inner(outer, loop) if outer else []
+    again = await consuming.begin_inner(outer, loop) if outer else []
     while outer and outer.iterator():
-        if (item := again.pop() if again else await anext(outer.iterator(), None)) is None:
+        if (item := again.pop() if again else await anext(consuming.borrow(outer), None)) is None:
             return
         outer.lend(loop)
         yield item

@@ -54,9 +54,9 @@ def _iterate(source: Stream[T]) -> Generator[T, None, None]:
 
 def _run_loop(consuming: Consuming, loop: Loop, outer: Loop | None) -> Generator[Any, None, None]:
     outer = outer or consuming.loop_around(loop)
-    again = run(consuming.left_by_inner(outer, loop)) if outer else []
+    again = run(consuming.begin_inner(outer, loop)) if outer else []
     while outer and outer.iterator():
-        if (item := again.pop() if again else next(outer.iterator(), None)) is None:
+        if (item := again.pop() if again else next(consuming.borrow(outer), None)) is None:
             return
         outer.lend(loop)
         yield item
@@ -70,10 +70,13 @@ def _run_loop(consuming: Consuming, loop: Loop, outer: Loop | None) -> Generator
 class Consumer(BaseConsumer, Generator[T, None, None]):
     """What `consume` and `batches` return. It is a member of its group while a loop over it runs.
 
-    A record or batch is done when the program asks for more: in the same loop, in that loop's body, or after next().
-    Each other `for`, islice() or iter() is a new loop. The last one may have failed, so the new one begins with its
-    last record or batch, unless the program has committed that. The first such repeat logs a warning. Read chunks with
-    `batches`: they come once, and again whole after a failure. The reference lists two exceptions for islice.
+    A record or batch is done when the same loop asks for more, or next() does. Each other `for`, islice() or iter() is
+    a new loop. The last one may have failed, so the new one begins with its last record or batch, unless the program
+    has committed that. The first such repeat logs a warning. Read chunks with `batches`: they come once, and again
+    whole after a failure. The reference lists the exceptions for islice.
+
+    A loop in the body of another goes on after the outer loop's record. Nothing from that record on is committed in its
+    partition, even by commit(), until the outer loop asks again.
 
     The member leaves when the consumer is closed or dropped, and a second after a loop has ended without another.
     """

@@ -1,6 +1,7 @@
 """What a program calls to consume: its loops, done, fail and commit."""
 
 import logging
+import math
 import sys
 from asyncio import CancelledError
 from collections.abc import Callable, Iterable
@@ -50,6 +51,7 @@ class Consuming:
         self._member: Member | None = None  # It is that of the latest loop.
         self.loop: Loop | None = None  # The member serves it.
         self._closed = False  # Any thread sets it.
+        self._borrowed = False  # The request that follows is not the loop's own, but comes from its body.
         self._stuck_at: tuple[Place, int] | None = None
         self._stuck_loops = 0
         self._was_cancelled = False  # That is a normal way to stop, unless another loop follows.
@@ -67,7 +69,10 @@ class Consuming:
         self._transport.check_process()
         if loop.ended.is_set:
             raise AyderError("a later loop has taken this consumer over: share one iterator, from iter() or aiter()")
-        if loop.inner and (again := await self.left_by_inner(loop, None)):
+        borrowed, self._borrowed = self._borrowed, False
+        if loop.begun and self._member and not borrowed:
+            await self._member.release()
+        if loop.inner and (again := await self._left_by_inner(loop, None)):
             return again
         loop.advanced = loop.begun
         if not (member := self._member if loop.begun else await self._begin(loop)):
@@ -75,6 +80,8 @@ class Consuming:
         items = None
         try:
             items = await member.next(loop)
+            if not items and borrowed and not member.is_ending():
+                items = [None]  # That ends only the inner loop, so the outer one can still ask again.
         except CancelledError:
             self._was_cancelled = True
             raise
@@ -87,7 +94,22 @@ class Consuming:
         """Returns the running loop that a new one is nested in. The new one then only advances that."""
         return self.loop if self.loop and loop.is_nested_in(self.loop) else None
 
-    async def left_by_inner(self, outer: Loop, new: Loop | None) -> list[Any]:
+    async def begin_inner(self, outer: Loop, loop: Loop) -> list[Any]:
+        """Returns what an inner loop repeats. If it goes on instead, nobody may have handled the current record."""
+        again = await self._left_by_inner(outer, None if loop.of_next else loop)
+        if self._member and not (again or loop.of_next or outer.ended.is_set):
+            self._member.hold()
+        return again
+
+    def borrow(self, outer: Loop) -> Any:
+        """Returns the iterator of an outer loop, for one request from its body."""
+        self._borrowed, outer.at = not outer.ended.is_set, -math.inf
+        return outer.iterator()
+
+    def is_holding(self) -> bool:
+        return bool(self._member and self._member.is_holding())
+
+    async def _left_by_inner(self, outer: Loop, new: Loop | None) -> list[Any]:
         """Returns the unfinished record or batch at which a loop in the body has ended, if that may have failed."""
         inner, outer.inner = outer.inner, None
         if not (inner and (member := self._member)) or member.is_ending():
@@ -106,8 +128,7 @@ class Consuming:
         if self._was_cancelled:
             self._warn_once(CANCELLED)
         if (last := self._member) and (before := self.loop):
-            is_slow = last.is_past_grace()
-            if before.used_up and self._group.auto_commit:  # It was stuck. As with next(), asking again finishes it.
+            if before.used_up:  # It was stuck. As with next(), asking again finishes it.
                 self._warn_once(SKIPS)
                 with suppress(ServerError):
                     await last.commit()
@@ -116,18 +137,17 @@ class Consuming:
             if self.loop is not before:  # Another loop has begun meanwhile.
                 return await self._begin(loop)
             taken_over = self._take_over(last, before, loop)
-            self._watch_slice(loop, before, is_slow)
+            if self._group.auto_commit and self._group.auto_done and (self._stuck_loops > 1 or before.used_up):
+                loop.watched_slice = self._find_slice(loop)
             if taken_over:
                 self.loop = loop
                 return last
             await last.close()
             if self._member is not last:
                 return await self._begin(loop)
-        else:
-            self._watch_slice(loop, None, is_slow=False)
         if self._closed or self._transport.closing.is_set or (last and last.at_end):
             return None
-        member = Member(self._transport, self._group, loop, last.ends() if last else {})
+        member = Member(self._transport, self._group, loop, last.ends() if last and self._is_next_chunk(loop) else {})
         self._member, self.loop = member, loop
         return None if self._closed else member  # Another thread may have closed the last one just now.
 
@@ -141,14 +161,12 @@ class Consuming:
         self._note_end(member.unfinished(), has_failed=before.broken)
         return taken_over
 
-    def _watch_slice(self, loop: Loop, before: Loop | None, is_slow: bool) -> None:
-        """It is costly, so it is only for loops that are stuck or, with manual commits, that may be slow."""
-        if self._group.auto_commit:
-            needed = self._stuck_loops > 1 or bool(before and before.used_up)
-        else:
-            needed = not before or is_slow
-        if needed and self._group.auto_done and isinstance(self._transport.io, Threads):
-            loop.watch_slice()
+    def _is_next_chunk(self, loop: Loop) -> bool:
+        """Slow chunks keep their ends, or they would never reach those of a busy topic. Other loops find their own."""
+        return bool(self._group.until_end and self.loop and not self.loop.is_for and self._find_slice(loop))
+
+    def _find_slice(self, loop: Loop) -> int | None:
+        return loop.find_slice() if isinstance(self._transport.io, Threads) else None
 
     def _warn_once(self, message: str) -> None:
         if not (self._closed or message in self._warned):
@@ -212,6 +230,8 @@ class Iterators(Generic[G]):
     def for_next(self) -> G:
         """Returns that of the `for` whose body calls. All other calls of next() are one loop together."""
         if (loop := self._consuming.loop) and loop.calling_frame():
+            if self._consuming.is_holding():  # Only the `for` itself may end that.
+                return self._run_loop(self._consuming, Loop(), loop)
             return cast(G, loop.iterator())
         if self._own_loop.ended.is_set:
             self._begin_own()

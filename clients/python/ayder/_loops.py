@@ -29,11 +29,12 @@ class Loop(Deadline):
         self.begun = False
         self.advanced = False  # It has asked for a second record or batch.
         self.broken = False  # An error such as Ctrl-C has arisen in it, perhaps halfway through a record of its page.
-        self.used_up = False  # It belongs to an islice that was asked for more than it has. See `watch_slice`.
+        self.used_up = False  # It belongs to an islice that was asked for more than it has.
         self.inner: Loop | None = None  # This loop in its body has got its current record.
         self.ended, self.ended_at = Signal(), -math.inf
         self.iterator: Callable[[], Any] = lambda: None  # It is weak, because a loop ends when its iterator is dropped.
         self._made_at: Instruction | None = (made_in.f_code, made_in.f_lasti) if made_in else None
+        self.is_for: bool = bool(self._made_at and starts_loop(*self._made_at))  # No wrapper has its iterator.
         self._frame: tuple[int, CodeType] | None = None  # A reference would keep the program's variables alive.
         self._asked_at = 0  # This is an offset in that frame's code.
         self._handlers: set[tuple[int, int]] | None = None  # An inner loop began in these `try` or `with` blocks.
@@ -43,7 +44,7 @@ class Loop(Deadline):
             last and last.iterator() and (last._made_at == self._made_at or last._handling != self._handling)
         )
         self.retries_inner: bool = bool(last and last.inner and last.inner._made_at == self._made_at)
-        self._slice: int | None = None
+        self.watched_slice: int | None = None  # Only with this does it set `used_up`.
 
     def __enter__(self) -> None:
         if self._made_at and (asking := sys._getframe(1).f_back) and is_in_statement(asking, *self._made_at):
@@ -51,22 +52,21 @@ class Loop(Deadline):
 
     def __exit__(self, kind: object, *_: object) -> None:
         self.broken = kind not in (None, GeneratorExit)
-        if kind is GeneratorExit and self._slice:
+        if kind is GeneratorExit and self.watched_slice:
+            # A used-up islice drops its iterator, and is then still alive. After a failure both go together.
             # This is one call into C, so no other thread runs while the list holds its half-built objects.
-            self.used_up = countOf(map(id, chain.from_iterable(map(gc.get_objects, [None]))), self._slice) > 0
+            self.used_up = countOf(map(id, chain.from_iterable(map(gc.get_objects, [None]))), self.watched_slice) > 0
         self.end()
 
-    def watch_slice(self) -> None:
-        """An islice drops its iterator when it is used up, and is then still alive. After a failure both go together.
-
-        Telling these apart takes two walks of the heap, so it is only for loops that might otherwise make no progress.
-        """
-        if DROPS_AT_ONCE and sys.getrefcount(self.iterator()) == 2:  # It has one owner.
-            self._slice = next((id(o) for o in gc.get_referrers(self.iterator()) if type(o) is islice), None)
+    def find_slice(self) -> int | None:
+        """Returns the id of the islice that alone owns its iterator. That takes a walk of the heap."""
+        if self.is_for or not DROPS_AT_ONCE or sys.getrefcount(self.iterator()) != 2:
+            return None
+        return next((id(o) for o in gc.get_referrers(self.iterator()) if type(o) is islice), None)
 
     def lend(self, inner: "Loop") -> None:
         """Notes that an inner loop gets its record. The consumer then decides whether the next request finishes it."""
-        self.inner, self.at = inner, -math.inf
+        self.inner, self.at = None if inner.of_next else inner, -math.inf
         if inner._handlers is None:
             inner._handlers = active_handlers()
 
@@ -87,7 +87,7 @@ class Loop(Deadline):
         return next((frame for frame in callers() if (id(frame), frame.f_code) == self._frame), None)
 
     def is_nested_in(self, outer: "Loop") -> bool:
-        if self._is_retry or not (DROPS_AT_ONCE and outer._made_at and (frame := outer.calling_frame())):
+        if self._is_retry or not (DROPS_AT_ONCE and (frame := outer.calling_frame())):
             return False
         # The iterator of a plain `for` goes when that ends. A wrapper such as enumerate() may be kept for longer.
-        return starts_loop(*outer._made_at) or frame.f_lasti in extent(frame.f_code, outer._asked_at)
+        return outer.is_for or frame.f_lasti in extent(frame.f_code, outer._asked_at)

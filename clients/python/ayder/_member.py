@@ -40,8 +40,13 @@ PARTITIONS_LOST = (
 )
 STEP_SECONDS = 0.01  # A loop yields records for this long without asking its member.
 GRACE_SECONDS = 1.0  # A member whose loop has ended stays this long, for the next loop to take it over.
-SLICE_SECONDS = 300.0  # It stays this long after a used-up islice that the program has yet to commit.
 COMMITTED_PAGE_MESSAGES = 100  # A page that is committed as a whole is short, because a crash repeats it.
+
+HELD = (
+    "a loop inside another began after the outer loop's record in %s/%d, which may not be handled. Until the outer "
+    "loop asks again, it and those after it are not committed, and would come again; only an atomic write commits "
+    "past it. End the outer loop first, commit before the inner one, or read with batches()"
+)
 
 Items = Iterable[Any]  # They are records or batches, of which the loop's body gets one after another.
 
@@ -91,6 +96,8 @@ class Member:
         self._in_body = False  # The present loop has got that, so it is accepted if the loop asks again.
         self._revoked = set[Place]()  # The next poll hands these over.
         self._at_own_ends = False  # It is, once the page is yielded.
+        self._held_at = math.inf  # It has held a record back since then.
+        self._warned_held = False
         self.at_end = False
         self.left_unfinished = False  # It has left between loops, perhaps while the program worked on its records.
 
@@ -102,6 +109,8 @@ class Member:
             return None  # `close` has it.
         try:
             self._accept()
+            if monotonic() - self._held_at > WARN_SECONDS:
+                self._warn_held()
             if monotonic() - self._paused_at > STEP_SECONDS:
                 await self._io.pause()
                 self._paused_at = monotonic()
@@ -119,7 +128,7 @@ class Member:
             if self._failure is not None:
                 self._failure_told = True
                 raise self._failure
-            if self._stop.is_set:
+            if self._stop.is_set or self.at_end:
                 return None
             try:
                 if items := await self._step(loop):
@@ -210,6 +219,7 @@ class Member:
     def _lose_partitions(self, cause: ServerError) -> None:
         """Drops all that the member holds, so that it reads from the group's offsets."""
         log(logging.INFO, "joining the group %s again: %s", self._group.name, cause)
+        self._warn_held()
         self._drop()
         repeats = self._progress.forget(lambda _: True)
         self._committer.note_join()
@@ -307,6 +317,7 @@ class Member:
     async def _enter_generation(self, generation: int) -> None:
         """Forgets the partitions that are all committed, because each may now be another of the same name."""
         await self._flush()
+        self._warn_held()
         self._generation = generation
         self._progress.forget(lambda at: at.read.offset <= at.committed)
         held = self._progress.beyond_commit("read")  # A commit would cover those.
@@ -432,6 +443,9 @@ class Member:
         """Stops once the others are at their ends too. One that has yet to commit does not wait, or two might."""
         if not await self._settle(None):
             return
+        if self.is_holding():  # It stays, because the outer loop may still ask again.
+            self.at_end = True
+            return
         self._at_own_ends = False
         if not self._progress.beyond_commit("yielded"):
             gaps = await self._ends.check_others()
@@ -440,6 +454,36 @@ class Member:
                 return
         self.at_end = True
         self._end()
+
+    # Loops inside its loop
+
+    def hold(self) -> None:
+        """Keeps every commit before the current record or batch. Without auto_done, only `done` finishes that."""
+        if self._group.auto_done:
+            self._progress.hold()
+            self._held_at = min(self._held_at, monotonic())
+
+    def is_holding(self) -> bool:
+        return bool(self._progress.held())
+
+    async def release(self) -> None:
+        """Ends the hold, and makes the program's commit that has waited for that."""
+        self._held_at = math.inf
+        if not self.is_holding():
+            return
+        self.at_end = self.at_end and self._stop.is_set
+        try:
+            if deferred := self._progress.release():
+                await self._commit(deferred)
+        except ServerError as refusal:
+            if refusal.code not in PARTITIONS_LOST:  # Otherwise the loop warns, and joins again.
+                raise
+        self._committer.soon()
+
+    def _warn_held(self) -> None:
+        if not self._warned_held and (places := self._progress.held()):
+            self._warned_held = True
+            self._warn(HELD, *places[0])
 
     # From one loop to the next
 
@@ -468,9 +512,6 @@ class Member:
     def is_ending(self) -> bool:
         return self._stop.is_set or self._failure is not None
 
-    def is_past_grace(self) -> bool:
-        return self._loop.ended.is_set and monotonic() - self._loop.ended_at > GRACE_SECONDS
-
     def take_over(self, loop: Loop, finished: bool) -> bool:
         """Ends its loop, and tells whether the new one can go on from there. Otherwise that needs a new member."""
         with self._lock:
@@ -478,9 +519,9 @@ class Member:
                 raise AyderError("another loop is waiting for this consumer: give each thread or task its own")
             if finished:
                 self._accept()
-            is_late = self.is_past_grace()
+            is_late = self._loop.ended.is_set and monotonic() - self._loop.ended_at > GRACE_SECONDS
             self._loop.end()
-            if self._loop.broken or self.is_ending():
+            if self._loop.broken or self.is_ending() or self.is_holding():
                 return False
             # A loop that fails again and again must not hold up a hand-over.
             busy = self._revoked or self._group_changed() or self._progress.awaited() or self._interrupt.is_set
@@ -498,20 +539,12 @@ class Member:
                 loop = self._loop
                 await self._io.wait(loop.ended, self._left, self._unwanted)
                 await self._io.wait(self._left, self._unwanted, seconds=loop.ended_at + GRACE_SECONDS - monotonic())
-                while self._loop is loop and self._stays_for_slice():
-                    await self._io.wait(self._left, self._unwanted, seconds=0.25)
                 with self._lock:
                     if self._loop is loop or self._left.is_set or self._unwanted.is_set:
                         self.left_unfinished = not self._stop.is_set and bool(self.unfinished())
                         self._end()
                         break
         await self.close(waits=not self._unwanted.is_set)
-
-    def _stays_for_slice(self) -> bool:
-        """Leaving would repeat all that is not committed. But the work may have failed, so the stay has a limit."""
-        if self._group.auto_commit or not self._loop.used_up or self._left.is_set or self._unwanted.is_set:
-            return False
-        return monotonic() - self._loop.ended_at < (self._group.hand_over if self._group_changed() else SLICE_SECONDS)
 
     # What any thread may ask for
 
@@ -534,13 +567,19 @@ class Member:
             lost, refusal, self._refusal = self._lost, self._refusal, None
         if lost:
             raise lost
+        self._warn_held()
         offsets = self._progress.beyond_commit("yielded" if self._group.auto_done else "done")
+        await self._commit(self._progress.defer_held(offsets))
+        if refusal:
+            raise refusal
+
+    async def _commit(self, offsets: Offsets) -> None:
         as_member = self._membership.joined
         try:
             await self._committer.commit(offsets, self._transport.closing)
         except ServerError as error:
             if error.code in PARTITIONS_LOST and as_member and not self._membership.joined:  # It has left meanwhile.
-                await self.commit()
+                await self._commit(offsets)
             else:
                 if error.code in PARTITIONS_LOST:
                     with self._lock:
@@ -548,8 +587,6 @@ class Member:
                     self._interrupt_loop()
                 await self._resets.report_in(error)
                 raise
-        if refusal:
-            raise refusal
 
     def abandon(self) -> None:
         """Has it leave in the background, for a caller that cannot wait."""
@@ -579,6 +616,7 @@ class Member:
 
     async def _finish(self, seconds: float) -> None:
         await self._await_records(None, seconds, lambda: bool(self._failure or self._lost or self._committer.failure))
+        self._warn_held()
         deadline, refusal = monotonic() + CLEANUP_SECONDS, None
         try:
             if self._group.auto_commit and not self._lost:

@@ -122,7 +122,6 @@ def nested_retry(p: Program, c: Any) -> None:
         for _ in range(2):
             with suppress(ConnectionError):
                 p.each(c)
-        break
 
 
 def nested_retry_of_kept_wrapper(p: Program, c: Any) -> None:
@@ -168,6 +167,13 @@ def wrapped_line(p: Program, c: Any) -> None:
         p.handle(next(c))
 
 
+def one_iterator(p: Program, c: Any) -> None:
+    records = iter(c)
+    for first in records:
+        p.handle(first)
+        p.handle(next(records))
+
+
 def zipped(p: Program, c: Any) -> None:
     for pair in zip(c, c, strict=False):
         p.each(pair)
@@ -197,14 +203,15 @@ IDIOMS: dict[str, tuple[Callable[[Program, Any], object], dict[str, Any], str, s
     "atomic commit": (lambda p, c: p.commit([p.handle(r) for r in list(islice(c, 2))]), MANUAL, VALUES, VALUES),
     "atomic commit and break": (commit_and_break, MANUAL, VALUES, VALUES),
     "nested islice": (nested_slice, {}, VALUES, VALUES),
-    "nested for": (nested_for, {}, VALUES, VALUES),
+    "nested for": (nested_for, {}, VALUES, "abccdef"),
     "nested retry": (nested_retry, {}, VALUES, VALUES),
     "nested retry of a kept wrapper": (nested_retry_of_kept_wrapper, {}, VALUES, VALUES),
-    "nested in enumerate": (nested_in_enumerate, {}, VALUES, VALUES),
+    "nested in enumerate": (nested_in_enumerate, {}, VALUES, "abccdef"),
     "nested catch": (nested_catch, {}, VALUES, VALUES),
     "nested catch and commit": (nested_catch_and_commit, MANUAL, VALUES, VALUES),
     "lazy chunks": (lazy_chunks, {}, VALUES, VALUES),
     "wrapped line": (wrapped_line, {}, VALUES, VALUES),
+    "one iterator": (one_iterator, {}, VALUES, VALUES),
     "zip": (zipped, {}, VALUES, "abcde"),  # zip drops the odd one.
     "recursive retry": (recursive_retry, {}, VALUES, VALUES),
     # This fails outside any loop, where no iterator sees it.
@@ -245,7 +252,6 @@ async def async_nested_retry(p: Program, c: Any) -> None:
         for _ in range(2):
             with suppress(ConnectionError):
                 await async_for(p, c)
-        break
 
 
 async def async_nested_catch(p: Program, c: Any) -> None:
@@ -267,13 +273,41 @@ async def async_atomic(p: Program, c: Any) -> None:
 
 ASYNC_IDIOMS: dict[str, tuple[Callable[[Program, Any], Awaitable[None]], dict[str, Any], str, str]] = {
     "async for": (async_for, {}, VALUES, VALUES),
-    "async nested": (async_nested, {}, VALUES, VALUES),
+    "async nested": (async_nested, {}, VALUES, "abccdef"),
     "async nested retry": (async_nested_retry, {}, VALUES, VALUES),
     "async nested catch": (async_nested_catch, {}, VALUES, VALUES),
     "anext in the body": (async_pairs, {}, VALUES, VALUES),
     "async atomic commit": (async_atomic, MANUAL, VALUES, VALUES),
     "async break": (lambda p, c: async_for(p, take(c, 4)), {}, "abcddef", VALUES),
 }
+
+
+def fall_back(p: Program, c: Any, slow_path: Callable[[Program, Any], object] = Program.each) -> None:
+    for record in c:
+        try:
+            p.handle(record)
+            continue
+        except ConnectionError:
+            pass
+        slow_path(p, c)
+        return
+
+
+def committing(p: Program, c: Any) -> None:
+    for record in c:
+        p.handle(record)
+        c.commit()
+
+
+def with_next(p: Program, c: Any) -> None:
+    for record in c:
+        p.each([record, *filter(None, [next(c, None)])])
+
+
+def in_slices(p: Program, c: Any) -> None:
+    while chunk := list(islice(c, 2)):
+        p.each(chunk)
+        c.commit()
 
 
 class LoopsTest(unittest.TestCase):
@@ -419,7 +453,7 @@ class LoopsTest(unittest.TestCase):
 
     def test_an_abandoned_chunk_frees_its_partitions(self) -> None:
         self.all_chunks_are_slow()
-        with patch("ayder._member.SLICE_SECONDS", 0), self.consume(self.topic, **MANUAL) as records:
+        with self.consume(self.topic, **MANUAL) as records:
             first, _ = islice(records, 2)
             self.client.atomic([ayder.op.commit(self.topic, first)])
             self.await_leave(self.topic)
@@ -435,15 +469,112 @@ class LoopsTest(unittest.TestCase):
                     own_commit(p, records)
         self.assertEqual(p.handled, VALUES)
 
-    def test_the_end_stays_when_the_member_leaves_between_loops(self) -> None:
+    def test_slow_chunks_keep_their_end(self) -> None:
         p = Program(self.client, "")
         self.all_chunks_are_slow()
         with self.warns_once("left between two loops"), self.consume(p.group, **MANUAL) as records:
             for _ in range(PASSES):
-                commit_and_break(p, records)
+                p.commit([p.handle(record) for record in list(islice(records, 2))])
                 self.fill()
                 self.await_leave(p.group)
         self.assertEqual(p.handled, VALUES)
+
+    def test_any_other_later_loop_reads_what_is_there_at_its_beginning(self) -> None:
+        self.all_chunks_are_slow()
+        wrappers: list[Callable[[Any], Any]] = [lambda c: c, iter, lambda c: c, lambda c: islice(c, 99)]
+        with self.consume(self.topic) as records:
+            for wrap in wrappers:
+                got = ""
+                for record in wrap(records):
+                    if (got := got + record.text) == VALUES:
+                        records.commit()
+                        break
+                self.assertEqual(got, VALUES)
+                self.fill()
+
+    def test_a_later_async_loop_reads_what_is_there_at_its_beginning(self) -> None:
+        async def load() -> None:
+            async with (
+                ayder.AsyncClient(SERVER, token="dev", timeout=120) as client,
+                client.consume(self.topic, p.group, session=300, until_end=True) as records,
+            ):
+                for _ in range(3):
+                    async for record in records:
+                        if p.handle(record).text == "f":
+                            await records.commit()
+                            break
+                    self.fill()
+                    await asyncio.to_thread(self.await_leave, p.group)
+
+        p = Program(self.client, "")
+        self.all_chunks_are_slow()
+        asyncio.run(load())
+        self.assertEqual(p.handled, VALUES * 3)
+
+    def rest(self, group: str) -> str:
+        return "".join(record.text for record in self.consume(group, **MANUAL))
+
+    def test_a_record_whose_loop_never_asks_again_comes_in_the_next_run(self) -> None:
+        for slow_path in (Program.each, committing, with_next, in_slices, nested_for):
+            for options in ({}, MANUAL, {"commit_each_page": True}):
+                p = Program(self.client, "c")
+                with self.subTest(slow_path.__name__, **options):
+                    with self.warns_once("loop inside another"), self.consume(p.group, **options) as records:
+                        fall_back(p, records, slow_path)
+                        records.commit()
+                    self.assertEqual((p.handled, self.rest(p.group)), ("abdef", "cdef"))
+
+    def test_a_batch_whose_async_loop_never_asks_again_comes_in_the_next_run(self) -> None:
+        async def peek() -> None:
+            async with (
+                ayder.AsyncClient(SERVER, token="dev", timeout=120) as client,
+                client.batches(self.topic, self.topic, 2, session=300, until_end=True) as batches,
+            ):
+                async for _ in batches:
+                    self.assertEqual(len([batch async for batch in batches]), 2)
+                    break
+
+        with self.warns_once("loop inside another"):
+            asyncio.run(peek())
+        self.assertEqual(self.rest(self.topic), VALUES)
+
+    def test_each_level_of_loops_holds_its_record_in_its_own_partition(self) -> None:
+        self.topic = os.urandom(8).hex()
+        self.client.create_topic(self.topic, partitions=2)
+        for partition, value in enumerate("ab"):
+            self.client.produce(self.topic, value, partition=partition)
+        with self.warns_once("loop inside another"), self.consume(self.topic) as records:
+            for _ in records:
+                for _ in records:
+                    self.assertEqual(list(records), [])
+                break
+        self.assertEqual(sorted(self.rest(self.topic)), ["a", "b"])
+
+    def test_chunks_of_nested_loops_are_committed_when_the_outer_loop_asks_again(self) -> None:
+        for group, options in ((self.topic, {}), (self.topic + "-manual", MANUAL)):
+            checked = self.warns_once("loop inside another") if options else self.assertNoLogs("ayder", "WARNING")
+            with checked, self.consume(group, **options) as records:
+                for first in records:
+                    while self.client.request("GET", f"/broker/groups/{group}")["lag"] != len(VALUES) - first.offset:
+                        time.sleep(0.01)
+                    list(islice(records, 3))
+                    if options:
+                        records.commit()
+            self.assertEqual(self.rest(group), "")
+
+    def test_a_record_that_is_committed_first_holds_nothing_back(self) -> None:
+        with self.assertNoLogs("ayder", "WARNING"), self.consume(self.topic) as records:
+            for _ in records:
+                records.commit()
+                self.assertEqual(len(list(records)), 5)
+                break
+        self.assertEqual(self.rest(self.topic), "")
+
+    def test_an_inner_loop_that_holds_commits_back_for_long_warns(self) -> None:
+        with patch("ayder._member.WARN_SECONDS", -1), self.consume(self.topic) as records:
+            for _ in records:
+                with self.warns_once("loop inside another"):
+                    list(records)
 
     def test_a_failed_batch_comes_again_without_what_is_committed(self) -> None:
         with self.warns_once(), self.client.batches(self.topic, self.topic, 3, session=300) as batches:
@@ -458,16 +589,16 @@ class LoopsTest(unittest.TestCase):
             )
             self.assertEqual(next(records), first)
 
-    def test_fast_chunks_walk_the_heap_at_most_once(self) -> None:
+    def test_fast_chunks_never_walk_the_heap(self) -> None:
         def get_referrers(source: object) -> list[object]:
             walks.append(None)
             return walk(source)
 
         walk, walks = gc.get_referrers, list[None]()
-        for options, want in (({}, 0), (MANUAL, 1)):
+        for options in ({}, MANUAL):
             p = Program(self.client, "")
             walks.clear()
             with patch("gc.get_referrers", get_referrers), self.consume(p.group, **options) as c:
                 for _ in range(PASSES):
                     own_commit(p, c)
-            self.assertEqual((p.handled, len(walks)), (VALUES, want))
+            self.assertEqual((p.handled, len(walks)), (VALUES, 0))
