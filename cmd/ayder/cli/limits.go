@@ -9,6 +9,9 @@ const (
 	requestTimeout = 30 * time.Second       // what a server may take for a query or a change of the cluster
 	heartbeatEvery = 15 * time.Second       // of a server's stream of events
 	firstLinesWait = 10 * time.Millisecond  // produce waits to see whether a pipe has more than a batch
+	sampleWait     = 100 * time.Millisecond // and if it has, to see how much
+	limitsWait     = 5 * time.Second        // for the server to name the token's limits
+	limitsRetry    = time.Second            // and how long that is retried, which may find another server
 	recountEvery   = time.Minute            // produce asks whether the topic has grown
 	growthEvery    = 2 * time.Second        // and so does consume --follow
 	topicEvery     = 500 * time.Millisecond // consume --follow asks whether the topic exists yet
@@ -21,8 +24,10 @@ const (
 	batchBytes     = 1 << 20                // bytes of one request's lines, unless one line is larger
 	batchesAhead   = 4                      // batches read while one is being sent
 	spreadBytesMax = 512 << 10              // of a batch that is spread; a Producer's default
-	spreadConnsMax = 16                     // idle connections for those batches
-	spreadConnIdle = 30 * time.Second       // until one is closed
+	sampleBytes    = 8 << 20                // measured before they are spread; as much as a Producer holds
+	spreadConnsMin = 16                     // such batches in flight; a Producer's default
+	spreadConnsMax = 64                     // if they are small
+	spreadConnIdle = 30 * time.Second       // until an idle connection of theirs is closed
 	resumeLinesMax = 100_000                // of a batch of --resume
 	heldLineBytes  = 64                     // that --resume takes for a line besides its text
 	heldBytesMax   = 2 * lineBytesMax       // more than any batch, and so than an earlier run can have left out

@@ -128,7 +128,11 @@ func (s *lineSource) next(wait bool) ([]byte, bool) {
 }
 
 // unread has lines come again, before all others.
-func (s *lineSource) unread(lines ...[]byte) { s.kept = slices.Concat(lines, s.kept) }
+func (s *lineSource) unread(lines ...[]byte) {
+	if len(lines) > 0 { // Many may be kept already.
+		s.kept = slices.Concat(lines, s.kept)
+	}
+}
 
 // await waits for the next line until ctx ends, and reports whether there is one.
 func (s *lineSource) await(ctx context.Context) bool {

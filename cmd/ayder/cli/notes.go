@@ -8,6 +8,9 @@ recognized by their content. A line may have 17 MiB, and its message must fit th
 --body-bytes. A batch that is too large for the server is split. The totals count bytes before
 compression.
 
+Lines without a key are spread over the partitions, a thousand or more to a request. If the
+token has rate= or daily=, requests are full instead, so a short input reaches few partitions.
+
 Lines above a CSV header are skipped with a warning if the header is certain. If it is not,
 nothing is stored, and --skip-lines says where the table begins. With --columns, the first line
 after those is a row. An encoding is never guessed, but a byte order mark overrules --encoding.

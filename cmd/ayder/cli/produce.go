@@ -72,6 +72,8 @@ type producer struct {
 	partitions uint64    // of the topic; 0: the server has not said
 	counted    time.Time // when it was asked
 	spreader   spreader
+
+	hasRequestLimit func() bool // askForRequestLimit, once
 }
 
 func produce(f *pflag.FlagSet) func(*session, []string) error {

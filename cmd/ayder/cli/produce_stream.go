@@ -45,18 +45,19 @@ func (p *producer) stream(source *lineSource) error {
 	if err != nil {
 		return err
 	}
+	p.hasRequestLimit = sync.OnceValue(p.askForRequestLimit)
 	var total tally
 	for source.await(source.ctx) {
-		var next [][]byte
 		if p.spreads() {
-			if next, err = p.sendUntilBacklog(source, &total); err != nil {
+			next, err := p.sendUntilBacklog(source, &total)
+			if err != nil {
 				return p.failedAfter(total.lines, err)
 			} else if len(next) == 0 {
 				break
 			}
 			source.unread(next...)
 		}
-		t, err := p.planTurn(api, total, next)
+		t, err := p.planTurn(api, source, total)
 		if err != nil {
 			return p.failedAfter(total.lines, err)
 		}

@@ -73,11 +73,19 @@ type countingTopic struct {
 	lines                [8]atomic.Int32
 	onBatch              func(r *http.Request) // runs before its lines are counted; may be nil
 	stored               sync.Map              // idempotency keys
+	hidesToken           bool                  // as a gateway may
 	shrinksTo            int32                 // partitions, after the first request; 0: it does not
 }
 
 func (c *countingTopic) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c.requests.Add(1)
+	if r.URL.Path == "/broker/token" {
+		if c.hidesToken {
+			w.WriteHeader(http.StatusForbidden)
+		}
+		fmt.Fprint(w, "{}")
+		return
+	}
 	body, _ := io.ReadAll(r.Body)
 	n, _ := strconv.Atoi(r.URL.Query().Get("partition"))
 	partitions := c.partitions.Load()
@@ -122,6 +130,16 @@ func TestAFileWithoutKeysIsSpreadEvenly(t *testing.T) {
 	for i := range c.lines {
 		if got := c.lines[i].Load(); got < 1500-batchLines || got > 1500+batchLines {
 			t.Errorf("partition %d has %d lines", i, got)
+		}
+	}
+}
+
+func TestLinesAreSpreadBehindAGatewayThatPassesOnlyProduces(t *testing.T) {
+	c := countingTopic{hidesToken: true}
+	c.produce(t, 12_000)
+	for i := range c.lines {
+		if c.lines[i].Load() == 0 {
+			t.Errorf("partition %d has no lines", i)
 		}
 	}
 }

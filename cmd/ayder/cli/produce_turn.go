@@ -4,7 +4,9 @@ import (
 	"context"
 	"encoding/base64"
 	"math"
+	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	ayder "ayder/client"
@@ -28,15 +30,21 @@ func (p *producer) spreads() bool {
 	return !p.query.Has("partition") && !p.query.Has("key") && p.separator == ""
 }
 
+// waitFor limits the wait for a pipe's lines. Those of a file always come.
+func (p *producer) waitFor(source *lineSource, wait time.Duration) (context.Context, context.CancelFunc) {
+	if p.progress.size > 0 {
+		wait = math.MaxInt64
+	}
+	return context.WithTimeout(source.ctx, wait)
+}
+
 // nextBatch takes the lines that are ready, and reports whether more are. Only a pipe's first lines wait for others.
 func (p *producer) nextBatch(source *lineSource, first bool) (lines [][]byte, more bool) {
 	var wait time.Duration
-	if p.progress.size > 0 {
-		wait = math.MaxInt64
-	} else if first {
+	if first {
 		wait = firstLinesWait
 	}
-	ctx, cancel := context.WithTimeout(source.ctx, wait)
+	ctx, cancel := p.waitFor(source, wait)
 	defer cancel()
 	for size := 0; source.await(ctx); {
 		line, _ := source.next(false)
@@ -50,8 +58,8 @@ func (p *producer) nextBatch(source *lineSource, first bool) (lines [][]byte, mo
 	return lines, false
 }
 
-// planTurn plans the turn that follows the lines of sent. If lines are spread, it begins with those of next.
-func (p *producer) planTurn(api *ayder.Client, sent tally, next [][]byte) (t turn, err error) {
+// planTurn plans the turn that follows the lines of sent.
+func (p *producer) planTurn(api *ayder.Client, source *lineSource, sent tally) (t turn, err error) {
 	t = turn{api: api, bytes: math.MaxInt64, lasts: math.MaxInt64}
 	if given, err := strconv.Atoi(p.query.Get("partition")); err == nil {
 		t.options.Partition = &given
@@ -59,6 +67,7 @@ func (p *producer) planTurn(api *ayder.Client, sent tally, next [][]byte) (t tur
 	if !p.spreads() {
 		return t, nil
 	}
+	go p.hasRequestLimit() // in the same round trip as the count
 	if err := p.countPartitions(); err != nil || p.partitions == 0 {
 		return t, err
 	}
@@ -66,22 +75,53 @@ func (p *producer) planTurn(api *ayder.Client, sent tally, next [][]byte) (t tur
 	if p.partitions == 1 {
 		return t, nil
 	}
-	t.sizeBatches(next, max(p.progress.size, sent.inputBytes()), int64(p.partitions))
+	next := p.takeSample(source) // even if it is not used, because reading ahead fills the first batches
+	if !p.hasRequestLimit() {
+		t.sizeBatches(next, max(p.progress.size, sent.inputBytes()), int64(p.partitions))
+	}
 	t.api, err = p.spreader.library(p.s.client, int(p.partitions))
 	return t, err
 }
 
-// sizeBatches gives each partition two batches of an input that has at least so many bytes, because partitions can
-// differ by one batch. To save requests, a batch has room for batchLines lines like those of sample.
-func (t *turn) sizeBatches(sample [][]byte, inputBytes, partitions int64) {
-	var plain, encoded int64
-	for _, line := range sample {
-		plain += int64(len(line) + 1)
-		encoded += int64(len(`{"value_b64":""}`) + base64.StdEncoding.EncodedLen(len(line)) + 1)
+// askForRequestLimit reports whether the token has rate= or daily=. Batches are then full, as in the libraries, because
+// a request for each partition could use up a quota. No answer means no limit: a gateway may pass on only produces.
+func (p *producer) askForRequestLimit() bool {
+	ctx, cancel := context.WithTimeout(p.s.ctx, limitsWait)
+	defer cancel()
+	quiet := &client{servers: p.s.client.servers, options: p.s.client.options, retry: limitsRetry}
+	quiet.options.OnRetry = nil
+	var token struct{ Limits string }
+	err := quiet.fetch(ctx, getCall("/broker/token", nil), &token)
+	return refusal(err).Status == http.StatusTooManyRequests ||
+		strings.Contains(token.Limits, "rate=") || strings.Contains(token.Limits, "daily=")
+}
+
+// sample is the size of some lines: in the input, and in the envelopes by which a Producer measures its batches.
+type sample struct{ lines, plain, encoded, longest int64 }
+
+// takeSample measures the next lines, and leaves them in the source. For a short input, that is all of them.
+func (p *producer) takeSample(source *lineSource) (s sample) {
+	ctx, cancel := p.waitFor(source, sampleWait)
+	defer cancel()
+	var lines [][]byte
+	for s.encoded < sampleBytes && source.await(ctx) {
+		line, _ := source.next(false)
+		lines = append(lines, line)
+		size := int64(len(`{"value_b64":""}`) + base64.StdEncoding.EncodedLen(len(line)) + 1)
+		s = sample{s.lines + 1, s.plain + int64(len(line)+1), s.encoded + size, max(s.longest, size)}
 	}
-	share := max(min(inputBytes/partitions/2, spreadBytesMax), plain*batchLines/int64(len(sample)))
-	t.options.BatchBytes = int(min(share*encoded/plain, spreadBytesMax))
-	if t.options.BatchBytes < spreadBytesMax {
-		t.bytes = 8 * partitions * share // The next turn's batches are four times as large.
-	}
+	source.unread(lines...)
+	return s
+}
+
+// sizeBatches gives all partitions equally many batches, and as few as possible, of an input that has at least so many
+// bytes. To save requests, a batch has room for batchLines lines like those of next.
+func (t *turn) sizeBatches(next sample, inputBytes, partitions int64) {
+	inputBytes = max(inputBytes, next.plain)
+	share := float64(inputBytes) * float64(next.encoded) / float64(next.plain) / float64(partitions)
+	size := int64(share/math.Ceil(share/spreadBytesMax)) + next.longest // A batch ends before the line that overflows.
+	t.options.BatchBytes = int(min(max(size, next.encoded*batchLines/next.lines), spreadBytesMax))
+	// Small batches should take no more round trips than full ones would.
+	t.options.InFlight = min(max(int(next.encoded)/t.options.BatchBytes+1, spreadConnsMin), spreadConnsMax)
+	t.bytes = 4 * max(inputBytes, next.plain*batchLines/next.lines*partitions) // A longer input gets larger batches.
 }
