@@ -14,18 +14,29 @@ const rolePattern = `(view|group|read|write|admin)`
 // grantRoles are the roles that begin a grant, in any case.
 const grantRoles = `(?i:` + rolePattern + `(\+` + rolePattern + `)*)`
 
+// wordsPattern is up to three words, as in expires_at or notValidAfter.
+const wordsPattern = `([A-Z]?[a-z]{1,15}(([_-][A-Z]?[a-z]{1,15}){0,2}|([A-Z][a-z]{1,15}){1,2})|` +
+	`[A-Z]{1,15}([_-][A-Z]{1,15}){0,2})`
+
+// optionName is what somebody may take for the name of an option: words, or a typo that is too short for a secret.
+// Any other text in its place is the random part of a secret, as in SECRET:2030-01-31.
+const optionName = `(` + wordsPattern + `\d?|[\w-]{1,8})`
+
+// moreOptions ends an option, or goes on to the next option or grant.
+const moreOptions = `(\W*$|[;,]+(` + wordsPattern + `([=:]|$)|` + grantRoles + `\b))`
+
 var (
 	// fragment matches no base64, which has an equals sign only at its end.
 	fragment = regexp.MustCompile(`^[;,+-]*(` + strings.Join([]string{
 		`(?i:name|expires|rate|burst|daily|bytes|audience|keys[-_]file|remote|sub|` + rolePattern + `)=`,
 		`(aud|sub)[-_]fallback=`,
-		`[\w-]+[=:]\d{4}-\d\d-\d\d(T[\d:.Z+-]*)?([;,]|\W?$)`,           // a misspelt expiry
-		`[\w-]+=\.{0,2}(/[a-z0-9._-]+){2,}$`,                           // a misspelt keys-file
+		optionName + `[=:]\d{4}-\d\d-\d\d(T[\d:.Z+-]*)?` + moreOptions, // a misspelt expiry
+		optionName + `=\.{0,2}(/[a-z0-9._-]+){2,}$`,                    // a misspelt keys-file
 		`(;[a-z]+|aud|prefix)?=[a-z0-9]{1,15}([._/-][a-z0-9]{0,15})*$`, // an invented option, or a grant's topic
 		grantRoles + `([/=]|[+;,]$|[;,]([a-z]+=[^=]|` + grantRoles + `\b))`,
 		grantRoles + `[;,]+([A-Za-z_-]{1,15}[=:][^=]|(?i:name|expires|rate|burst|daily|bytes)=?$)`,
 		`([;,+]|` + grantRoles + `\+)` + grantRoles + `$`,
-		`([\w-]+=)?(?i:[a-z]+)://`,
+		`(` + optionName + `=)?(?i:[a-z]+)://`,
 	}, "|") + `)`)
 
 	// indentedFragment is a role, a rule's condition or a misspelt option. Only its indentation tells it from a secret.

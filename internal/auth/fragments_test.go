@@ -1,6 +1,8 @@
 package auth
 
 import (
+	"fmt"
+	"math/rand/v2"
 	"strings"
 	"testing"
 
@@ -20,6 +22,9 @@ func TestAWrappedLineIsReportedAndIsNoToken(t *testing.T) {
 		"aud=ayder", "prefix=shop.", "read,write=orders", "read;", "aud-fallback=client_id",
 		"read;Expires=2030-01-31", "read;expires:2030-01-31", "read;expires_at=2030-01-31", "read+write;expires=",
 		"read;expires", "read;rate-limit=100/s", "expiry=2030-01-31T12:00:00+01:00;name=a",
+		"notValidAfter=2030-01-31", "TOKEN_EXPIRATION_DATE=2030-01-31", "Expiration-Date:2030-01-31;",
+		"exp1res=2030-01-31", "expires2=2030-01-31.", "Key-Url=https://login.example.com/keys",
+		"expirationdate=2030-01-31,read/shop.", "expiry=2030-01-31;Rate-Limit=5/s", "public_keys_file=./etc/keys.json",
 		"admin=CustomerOrderEventsV2", "read=ProdEuWest1K8sLogsV2", "write=orderprocessingdlq",
 		"read=ORDERS_EU_WEST_1_DLQ_V2", "read=k8s-eu-w1-db-cdc-v2-dlq", "name=billing-service-prod-eu1",
 		"read=user." + uuid, "write=tenant-" + uuid, "read=" + uuid + "-inbox", "read/" + uuid, "  admin=" + strong,
@@ -63,6 +68,35 @@ func TestSecretsThatResembleFragmentsWork(t *testing.T) {
 		for line := range strings.FieldsSeq(file) {
 			if secret, _, _ := strings.Cut(line, "@"); tokens.Find([]byte(secret)) == nil {
 				t.Errorf("%q: %s does not work", file, secret)
+			}
+		}
+	}
+}
+
+func TestARandomSecretMayHaveADateAPathOrAURL(t *testing.T) {
+	const lower, digits = "abcdefghijklmnopqrstuvwxyz", "0123456789"
+	upper := strings.ToUpper(lower)
+	secrets := []string{uuid, "correct-horse-battery-staple"}
+	random := rand.New(rand.NewPCG(1, 2))
+	for _, alphabet := range []string{
+		digits, digits + "abcdef", lower, lower + upper, upper + "234567", lower + upper + digits + "-_",
+	} {
+		for size := 16; size < 48; size++ {
+			var secret []byte
+			for range size {
+				secret = append(secret, alphabet[random.IntN(len(alphabet))])
+			}
+			secrets = append(secrets, string(secret))
+		}
+	}
+	for _, form := range []string{
+		"%s:2026-11-30", "%s=2026-11-30", "ci-%s:2026-11-30T12:00:00Z", "%s:2026-11-30;ci", "ci:2026-11-30;%s",
+		"ci=2026-11-30,%s", "%s=/srv/shop", "%s=https://shop.example.com",
+	} {
+		for _, secret := range secrets {
+			line := fmt.Sprintf(form, secret)
+			if mustLines(t, strong+"@read\n"+line).Find([]byte(line)) == nil {
+				t.Errorf("%s does not work", line)
 			}
 		}
 	}
