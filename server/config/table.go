@@ -143,7 +143,7 @@ func access(c *Config) []setting {
 		},
 		{
 			"", "AYDER_BEARER_TOKENS", "", secret(&c.BearerTokens),
-			"tokens, t1@role[+role…][/prefix]:t2:…; roles read, write, admin",
+			"tokens, t1@role[+role…][/prefix]:t2:…; roles view, group, read, write, admin",
 		},
 		{
 			"bearer-tokens-file", "AYDER_BEARER_TOKENS_FILE", "", path(&c.BearerTokensFile),
@@ -207,7 +207,7 @@ func storage(c *Config) []setting {
 		},
 		{
 			"commits-in-flight", "AYDER_COMMITS_IN_FLIGHT", "2", number(&c.CommitsInFlight, 1, 64),
-			"commits that overlap; unless it is set, a slow disk or network gets up to 16 if that helps",
+			"overlapping commits; unset, up to 16 on a slow disk or network; if set, even to 2, a limit",
 		},
 		{
 			"busy-poll", "AYDER_BUSY_POLL_MS", "0", duration(&c.BusyPoll, 0, 10*millisecond),
