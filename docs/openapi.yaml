@@ -1100,7 +1100,7 @@ paths:
       description: |
         Only the destination stores progress. So from a restart or failover until the first contact, a push counts its whole topic as `lag`,
         and does not know its losses. A pull's lag is that of its last contact. Both figures include what `key_prefix` would leave out. If the
-        source topic is made anew, the link copies it from its start, and its last known lag counts as lost. `lost` misses part of a gap
+        source topic is recreated, the link copies it from its start, and its last known lag counts as lost. `lost` misses part of a gap
         after a resume, and of what retention deletes between a restore and the next contact; the link warns of the latter.
 
         A waiting link tries again at least every 30 seconds, and a blocked one every five minutes.
@@ -1221,7 +1221,7 @@ paths:
         that copy's. A topic that is not of this move, or not the copy that `into` names, gets 409 `move_conflict`. With `into`,
         `create` makes no topic.
 
-        The command needs the roles `read`, `write` and `admin`. A closed topic also refuses resets, and gives Kafka's clients
+        The command needs the roles `read`, `write` and `admin`. A closed topic also refuses resets, and gives Kafka clients
         `POLICY_VIOLATION`. A group that reads the new topic before it is open gets the 409 too, or through Kafka waits. `--abort` opens the old
         topic unless that has moved elsewhere; `reopen` opens it even if the new one is lost.
 
@@ -3574,7 +3574,7 @@ components:
       name: compress
       in: query
       description: |
-        Compress the response, and say so in `Content-Encoding`. A page stays plain if it is under 4 KiB or would not shrink by an
+        Compress the response, and say so in `Content-Encoding`. A page stays uncompressed if it is under 4 KiB or would not shrink by an
         eighth. `Accept-Encoding` has no effect. `/docs/reference-consuming` has the rules.
       schema: {type: string, enum: [gzip, zstd]}
     compress_header:
@@ -3750,7 +3750,7 @@ components:
         forked_from: {type: string}
     RunnerStatus:
       type: object
-      description: It begins anew after a restart or a failover.
+      description: It starts again after a restart or a failover.
       required: [state, successes, failures]
       properties:
         state: {enum: [running, paused, failing]}
