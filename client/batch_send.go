@@ -1,14 +1,10 @@
 package client
 
 import (
-	"errors"
 	"maps"
 	"math"
 	"net/http"
-	"slices"
 	"strings"
-	"sync/atomic"
-	"time"
 
 	"ayder/internal/binarypage"
 	"ayder/internal/snappy"
@@ -19,69 +15,27 @@ const (
 	compressBytesMin        = 2 << 10
 	compressMessageBytesMin = 128 + binarypage.RowBytes
 	compressSampleBytes     = 16 << 10
+	shrunkShareMax          = 0.75 // A smaller saving is not worth the time for decompressing.
 )
-
-// binaryOffer is whether a server takes binary batches. It gets lines until it has said so, because an older one would
-// refuse a binary batch only after the upload. Concurrent requests may overwrite each other's findings.
-type binaryOffer struct {
-	made      atomic.Bool
-	refusedAt atomic.Pointer[time.Time] // An older follower passes on its leader's offers, and refuses the batches.
-}
-
-func (o *binaryOffer) stands() bool {
-	at := o.refusedAt.Load()
-	return o.made.Load() && (at == nil || time.Since(*at) >= upgradeEvery)
-}
 
 // followBatch is follow in the form that suits s. Both forms have the same idempotency key, so they store one batch.
 func (c *Client) followBatch(w *watchdog, q *Request, s *server) (*http.Response, error) {
-	if q.batch == nil {
-		return c.follow(w, q, s)
+	// Sizes that overflow a row must not be read back, so the server gets to refuse them.
+	if uint64(len(q.Body)) > math.MaxUint32 {
+		return c.follow(w, q.asBinary(), s)
 	}
-	var refusal *Error
-	// Tiny messages are shorter as lines, which counts for limits and quotas. Sizes that overflow a row must not be
-	// read back, so the server gets to refuse them.
-	if (s.binary.stands() && len(q.Body) <= q.batch.lineBytes) || uint64(len(q.Body)) > math.MaxUint32 {
-		resp, err := c.follow(w, q.asBinary(), s)
-		if refusal = q.formRefusal(err); refusal == nil {
-			if _, uncertain := classify(err); uncertain && w.ctx.Err() == nil {
-				s.binary.made.Store(false) // An older server may hang up on a large body that it refuses.
-			}
-			return resp, err
-		}
-		w.resume()
+	// Tiny messages are shorter as lines, which counts for limits and quotas.
+	possible := s.takesBinary.Load() && len(q.Body) <= q.batch.lineBytes
+	if c.chooseBinary(q, possible, !q.repeatable() || c.options.RetryFor == 0) {
+		return c.follow(w, q.asBinary(), s)
 	}
 	lines := *q
 	lines.Body = q.batch.lines()
 	resp, err := c.follow(w, &lines, s)
 	if err == nil {
-		s.binary.made.Store(strings.Contains(resp.Header.Get("Accept-Post"), binarypage.BatchType))
-	}
-	if again := q.formRefusal(err); refusal != nil && (again == nil || again.Code != refusal.Code) {
-		s.binary.refusedAt.Store(new(time.Now()))
+		s.takesBinary.Store(strings.Contains(resp.Header.Get("Accept-Post"), binarypage.BatchType))
 	}
 	return resp, err
-}
-
-// firewallStatuses are those with which gateways refuse a body for its content.
-var firewallStatuses = []int{
-	http.StatusBadRequest, http.StatusForbidden, http.StatusNotAcceptable, http.StatusUnprocessableEntity,
-}
-
-// formRefusal returns err if it may be how an older server or a gateway refuses a binary batch.
-func (q *Request) formRefusal(err error) *Error {
-	e, ok := errors.AsType[*Error](err)
-	if !ok || uint64(len(q.Body)) > math.MaxUint32 {
-		return nil
-	}
-	_, partlyStored := classify(e)
-	tooOld := e.Status == http.StatusUnsupportedMediaType || hasCode(e, errUnknownParameter, "bad_parameter")
-	blocked := isGatewayError(e) && slices.Contains(firewallStatuses, e.Status)
-	altered := hasCode(e, "bad_ndjson", "bad_gzip") // A gateway may treat bodies as text, or drop Content-Encoding.
-	if !partlyStored && (tooOld || blocked || altered) {
-		return e
-	}
-	return nil
 }
 
 func (q *Request) asBinary() *Request {
@@ -106,12 +60,16 @@ func compress(body []byte, count int) []byte {
 		sample = body[len(body)/2:][:compressSampleBytes]
 	}
 	block := snappy.Encode(make([]byte, 0, len(sample)/2), sample)
-	if len(sample) < len(body) && len(block) <= len(sample)*3/4 {
+	if len(sample) < len(body) && shrinks(sample, block) {
 		expected := len(block) * (len(body)/len(sample) + 1)
 		sample, block = body, snappy.Encode(make([]byte, 0, expected), body)
 	}
-	if len(block) > len(sample)*3/4 {
+	if !shrinks(sample, block) {
 		return nil
 	}
 	return block
+}
+
+func shrinks(plain, block []byte) bool {
+	return float64(len(block)) <= float64(len(plain))*shrunkShareMax
 }

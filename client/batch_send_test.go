@@ -103,6 +103,60 @@ func TestARefusedBinaryBatchGoesAsLines(t *testing.T) {
 	}
 }
 
+func TestABatchIsLinesByTheSettingOrWithoutRetries(t *testing.T) {
+	for name, tt := range map[string]struct {
+		options  Options
+		variable string
+		rocket   bool
+	}{
+		"no retries":   {options: Options{RetryFor: -1}},
+		"rocket topic": {rocket: true},
+		"the option":   {options: Options{PlainText: true}},
+		"the variable": {variable: "1"},
+	} {
+		t.Setenv(plainTextVariable, tt.variable)
+		var l formLog
+		simulate(t, "a", tt.options, l.serve, func(t *testing.T, c *Client) {
+			if tt.rocket {
+				c.rockets.Store("t", true)
+			}
+			for range 2 {
+				if _, err := c.ProduceBatch(t.Context(), "t", zeros(9, 500)); err != nil {
+					t.Fatal(err)
+				}
+			}
+		})
+		if got := strings.ReplaceAll(l.forms, "+", " "); got != " lines lines" {
+			t.Errorf("%s:%s", name, l.forms)
+		}
+	}
+}
+
+func TestARetryThatIsTooLargeAsLinesIsBinaryAgain(t *testing.T) {
+	var l formLog
+	lost := false
+	simulate(t, "a", Options{}, l.serve, func(t *testing.T, c *Client) {
+		for range 2 {
+			if _, err := c.ProduceBatch(t.Context(), "t", zeros(2, 100)); err != nil {
+				t.Fatal(err)
+			}
+			l.refuse = func(binary bool) (*http.Response, error) {
+				switch {
+				case !binary:
+					return respond(413, `{"error":"body_too_large"}`)
+				case lost:
+					return nil, nil
+				}
+				lost = true
+				return nil, io.EOF
+			}
+		}
+	})
+	if want := " lines batch+lines+batch"; l.forms != want {
+		t.Errorf("%s, want%s", l.forms, want)
+	}
+}
+
 // A token's quota counts requests, so a batch must not get shorter because rows are longer than lines.
 func TestABatchHoldsAsManyTinyMessagesAsItsLinesAllow(t *testing.T) {
 	for _, m := range []Message{{Value: []byte("a")}, {Time: time.UnixMilli(1e12)}, {Delay: time.Second}} {

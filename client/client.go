@@ -47,6 +47,9 @@ type Options struct {
 	// NoRedirects keeps requests to the listed servers. A redirect then leads to the next of them, and the
 	// routes to other clusters are not learned.
 	NoRedirects bool
+	// PlainText keeps batches and pages in uncompressed JSON, for a gateway that has to read them. So does
+	// AYDER_PLAIN_TEXT=1 in the environment. Otherwise the client falls back to that when the binary form fails.
+	PlainText bool
 	// OnRetry is told why a request is about to be retried. It may be called concurrently.
 	OnRetry func(error)
 	// OnWarning is told what a consumer or worker goes on from, such as a refused commit or a job that will run again,
@@ -73,6 +76,8 @@ type Client struct {
 	sessions idleSessions
 	quota    quota
 
+	batchFormat, pageFormat wireFormat // only the root's are used
+
 	// These are hints, so concurrent calls may overwrite each other's.
 	current atomic.Pointer[server]
 	checked atomic.Pointer[time.Time] // when preferLeader last ran
@@ -92,6 +97,7 @@ func New(servers string, o Options) (*Client, error) {
 		return nil, errors.New("set either Token or TokenFunc, not both")
 	}
 	o.RetryFor, o.Timeout = max(0, cmp.Or(o.RetryFor, retryDefault)), positiveOr(o.Timeout, timeoutDefault)
+	o.PlainText = o.PlainText || plainTextInEnvironment()
 	if o.OnWarning == nil {
 		o.OnWarning = func(err error) { slog.Warn("ayder: " + err.Error()) }
 	}
@@ -194,7 +200,9 @@ type Request struct {
 	name      string        // a topic or namespace of the call, for choosing its cluster
 	pageSize  *pageSize     // that is told how fast the response arrives
 	batch     *encodedBatch // whose binary form Body is; each attempt chooses the form that it sends
+	trial     formatTrial
 	produces  bool
+	ofFeed    bool // it asks for binary pages, and takes JSON too
 	readsPage bool
 	begun     *directConn // on which produceQuickly has sent the first attempt
 	onFailure func(error) // is told of each attempt that fails

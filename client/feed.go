@@ -156,9 +156,10 @@ func (f *feed) fetch(ctx context.Context, q Request) (last *page, count int, err
 				f.pace.line.saved += p.saved
 				last, count = p, count+1
 				f.change(func() { f.pages = append(f.pages, p) })
+			case count > 0: // Another attempt would repeat pages.
 			case !isOutage(err):
-				return fmt.Errorf("decode the response of %s: %w", q.Path, err)
-			case count == 0:
+				return undecodable{fmt.Errorf("decode the response of %s: %w", q.Path, err)}
+			default:
 				return err
 			}
 		}

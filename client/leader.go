@@ -15,10 +15,11 @@ type server struct {
 	client     *Client // whose ring it is in
 	idle       connPool
 	next       *server
-	binary     binaryOffer
 	alive      atomic.Bool // it has responded since it last failed
 	rechecking atomic.Bool
 	unproven   atomic.Bool // it is a learned address that has not answered as its cluster, so it gets no calls
+
+	takesBinary atomic.Bool // it has said so; an older one would refuse a binary batch only after the upload
 
 	pathChecked atomic.Bool // it is known whether a proxy takes the URL's path off
 	pathDropped atomic.Bool // none does; set before pathChecked

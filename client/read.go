@@ -142,7 +142,7 @@ func pollRequest(path string) Request {
 
 // pageRequest is the beginning of a request for a feed.
 func pageRequest(wait time.Duration) Request {
-	q := Request{Query: url.Values{"encoding": {"b64"}}, Wait: wait, readsPage: true}
+	q := Request{Query: url.Values{"encoding": {"b64"}}, Wait: wait, readsPage: true, ofFeed: true}
 	if wait > 0 {
 		q.Query.Set("wait_ms", millis(wait))
 	}

@@ -41,12 +41,13 @@ func (c *Client) retryUnchanged(ctx context.Context, q *Request, read func(*http
 		err := r.attemptWithToken(ctx, s, read)
 		if err == nil {
 			q.Budget.renew()
+			r.noteFormat(q)
 			if q.writes() {
 				r.preferLeader(s)
 			}
 			return nil
 		}
-		if !r.backOff(ctx, s, err) {
+		if !q.changesFormat(err) && !r.backOff(ctx, s, err) {
 			break
 		}
 	}
@@ -111,7 +112,7 @@ func (r *retrier) attempt(ctx context.Context, s *server, read func(*http.Respon
 	if q.begun != nil {
 		r.sentAt = q.begun.usedAt
 	}
-	resp, err := r.followBatch(w, q, s)
+	resp, err := r.followInFormat(w, q, s)
 	if err != nil {
 		return err
 	}

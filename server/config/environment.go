@@ -17,7 +17,7 @@ var (
 	nextLine = regexp.MustCompile(`\r(#|[A-Z_]+=)`) // of an environment file, within a value
 
 	// clientVariables are read by the client's commands, which often share an environment with the server.
-	clientVariables = []string{"AYDER_SERVER", "AYDER_TOKEN", "AYDER_TOKEN_FILE", "AYDER_CA"}
+	clientVariables = []string{"AYDER_SERVER", "AYDER_TOKEN", "AYDER_TOKEN_FILE", "AYDER_CA", "AYDER_PLAIN_TEXT"}
 
 	// portVariables are the C program's. Hosting platforms set PORT, too.
 	portVariables = []string{"RF_HTTP_PORT", "AYDER_HTTP_PORT", "PORT"}

@@ -149,27 +149,11 @@ func TestProducersShareOneErrorTable(t *testing.T) {
 	})
 }
 
-func TestProducersPassAFirewallThatRefusesBinaryBodies(t *testing.T) {
-	behindGateway(t, "", func(t *testing.T, g *gatewayRun) {
-		g.handle(func(w http.ResponseWriter, r *http.Request, _ int) {
-			if r.URL.Query().Get("format") == "batch" {
-				http.Error(w, "<html>", http.StatusForbidden)
-			} else {
-				g.server.ServeHTTP(w, r)
-			}
-		})
-		g.send(1)
-		g.mustFlush("ok")
-		if _, stored := g.ends(); stored != g.sent {
-			t.Errorf("%d of %d are stored", stored, g.sent)
-		}
-	})
-}
-
 func TestProducersDoubleNothingAfterAGatewaysRefusal(t *testing.T) {
 	behindGateway(t, "", func(t *testing.T, g *gatewayRun) {
 		laterStored := make(chan struct{}, producerRound)
 		var refused sync.Once
+		var refusedKey string
 		g.handle(func(w http.ResponseWriter, r *http.Request, _ int) {
 			if r.URL.Query().Has("after") { // It is stored, and its response is lost.
 				g.server.ServeHTTP(httptest.NewRecorder(), r)
@@ -177,7 +161,11 @@ func TestProducersDoubleNothingAfterAGatewaysRefusal(t *testing.T) {
 				panic(http.ErrAbortHandler)
 			}
 			first := false
-			refused.Do(func() { first = true })
+			refused.Do(func() { first, refusedKey = true, keyOf(r) })
+			if !first && keyOf(r) == refusedKey { // or it would pass as NDJSON
+				http.Error(w, "<html>", http.StatusGone)
+				return
+			}
 			if !first {
 				g.server.ServeHTTP(w, r)
 				return

@@ -237,6 +237,9 @@ class Client:
     When the client is closed or the program exits, all producers together get `shutdown_timeout` to store their
     messages. They then stop, and hand back the rest. In an outage, they share one wait of `retry_for`.
 
+    `plain_text` keeps batches and pages in uncompressed JSON, for a gateway that has to read them. So does
+    AYDER_PLAIN_TEXT=1 in the environment. Otherwise the client falls back to that when the binary form fails.
+
     A call's `deadline` limits all of its attempts together. It then raises UnavailableError, which says whether the
     server was down or slow, or UncertainError if a write may have taken effect.
 
@@ -260,6 +263,7 @@ class Client:
         learn_routes: bool = True,
         shutdown_timeout: float = math.inf,
         wait_for_token: bool = False,
+        plain_text: bool = False,
     ) -> None:
         if iscoroutinefunction(token):
             raise WrongHandlerError("an async token function needs AsyncClient")
@@ -272,6 +276,7 @@ class Client:
             learn_routes=learn_routes,
             shutdown_timeout=shutdown_timeout,
             wait_for_token=wait_for_token,
+            plain_text=plain_text,
         )
 
     def __enter__(self) -> Self:

@@ -75,6 +75,7 @@ class Calls:
         learn_routes: bool = True,
         shutdown_timeout: float = math.inf,
         wait_for_token: bool = False,
+        plain_text: bool = False,
     ) -> None:
         self._addresses = [a.strip() for a in (servers.split(",") if isinstance(servers, str) else servers)]
         if not self._addresses:
@@ -83,14 +84,14 @@ class Calls:
             raise ValueError("shutdown_timeout must be a number of seconds, and not negative")
         self._shutdown_timeout, self._wait_for_token = shutdown_timeout, wait_for_token
         self._token, self._timeout, self._retry_for = token, timeout, retry_for
-        self._tls, self._learn_routes = tls, learn_routes
+        self._tls, self._learn_routes, self._plain_text = tls, learn_routes, plain_text
         self._own_transport = self._new_transport()
 
     def _new_transport(self) -> Transport:
         io = self._io()
         routes = Routes(io, [Server(io, a, self._tls) for a in self._addresses], self._tls, self._learn_routes)
         tokens = Tokens(io, self._token, self._timeout, self._wait_for_token)
-        return Transport(io, routes, tokens, self._timeout, self._retry_for, self._shutdown_timeout)
+        return Transport(io, routes, tokens, self._timeout, self._retry_for, self._shutdown_timeout, self._plain_text)
 
     @property
     def _transport(self) -> Transport:

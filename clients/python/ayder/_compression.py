@@ -9,9 +9,11 @@ from importlib import import_module
 from time import monotonic
 from typing import Any
 
+from ._format import UndecodableError
 from ._io import IO
 
 COMPRESSED_BYTES_MIN = 4 << 10  # This is also the size of a sample.
+SHRUNK_SHARE_MAX = 3 / 4  # A smaller saving is not worth the time for decompressing.
 INLINE_BYTES_MAX = 32 << 10  # More would hold up an event loop for longer than a thread takes to start.
 FAST_BYTES_PER_SECOND = 25e6  # A faster link carries plain bytes about as soon as gzip and gunzip are done.
 LATENCY_SECONDS = 0.005  # A near server may take this long besides, as for its fsync.
@@ -64,11 +66,11 @@ async def compress(io: IO, data: bytes) -> bytes | None:
         return None
     if len(data) <= INLINE_BYTES_MAX:
         packed: bytes = shrink(data)
-    elif len(shrink(data[:COMPRESSED_BYTES_MIN])) > COMPRESSED_BYTES_MIN * 3 / 4:
+    elif len(shrink(data[:COMPRESSED_BYTES_MIN])) > COMPRESSED_BYTES_MIN * SHRUNK_SHARE_MAX:
         return None
     else:
         packed = await io.compute(partial(shrink, data))
-    return packed if len(packed) <= len(data) * 3 / 4 else None
+    return packed if len(packed) <= len(data) * SHRUNK_SHARE_MAX else None
 
 
 async def expand(io: IO, page: bytes) -> bytes:
@@ -79,4 +81,4 @@ async def expand(io: IO, page: bytes) -> bytes:
         grow = partial(zlib.decompress, wbits=GZIP_WBITS) if page.startswith(GZIP_MAGIC) else _zstd().decompress
         return grow(page) if len(page) <= INLINE_BYTES_MAX else await io.compute(partial(grow, page))
     except Exception as error:
-        raise ConnectionError(f"a compressed page is damaged: {error}") from error
+        raise UndecodableError(f"a compressed page is damaged: {error}") from error

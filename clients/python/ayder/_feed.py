@@ -4,6 +4,7 @@ A feed has no thread, which would have to wait for the interpreter's lock at eve
 and the response stays in the socket until the loop wants a page.
 """
 
+import logging
 import math
 import struct
 from collections import deque
@@ -11,14 +12,17 @@ from collections.abc import Callable
 from time import monotonic
 
 from ._compression import Bandwidth, codec, expand
-from ._errors import ServerError
+from ._errors import ServerError, log
 from ._fallback import Fallback
+from ._format import Trial, UndecodableError
 from ._http import OVERDUE_SECONDS, Connection, NotYetError
 from ._pace import GROWTH, PAGE_MESSAGES, Pace
 from ._pages import BINARY_TYPE, Page, binary_page, json_page
 from ._transport import Attempts, Call, Transport
 from ._values import to_ms
 
+JSON_TYPE = "application/json"
+PAGE_TYPES = f"{BINARY_TYPE};extra=binary, {JSON_TYPE};q=0.9"  # Older servers answer JSON.
 STREAM_TYPE = BINARY_TYPE + "s"
 FRAME = struct.Struct("<II")  # In a stream, each page follows its size and the milliseconds since the first was sent.
 SENT_MS_MASK = 0xFFFFFF  # The byte above names the codec.
@@ -104,8 +108,6 @@ class Feed:
         call.query["limit"] = self._pace.limit if binary else min(self._pace.limit, PAGE_MESSAGES)
         call.query["max_bytes"] = self._pace.max_bytes
         call.query["stream_ms"] = to_ms(self._stream_seconds) if streams else None
-        if self._bandwidth.is_low:
-            call.headers = {**call.headers, "Ayder-Compress": codec()}
         self._response = Response(self._transport, call, self._bandwidth)
         await self._response.attempts.send_ahead()
 
@@ -144,6 +146,8 @@ class Response:
         self._conn: Connection | None = None  # It is set once the head has come.
         self._rest = bytearray()
         self._last: Page | None = None
+        self._trial = call.trial = Trial(transport.page_format)
+        self._choose_format()
 
     async def receive(self, pages: deque[Page], until: float) -> Page | None:
         """Adds all pages that have arrived, or else waits for one. At the end of the response it returns the last."""
@@ -164,6 +168,7 @@ class Response:
                 if not self._last:  # A response that breaks after a page just ends there.
                     self.disconnect()
                     await self.attempts.failed(error)
+                    self._choose_format()
                     if monotonic() >= until:
                         return None
                     continue
@@ -173,6 +178,15 @@ class Response:
     def disconnect(self) -> None:
         self._conn, self._rest = None, bytearray()
         self.attempts.disconnect()
+
+    def _choose_format(self) -> None:
+        headers = {name: value for name, value in self.call.headers.items() if name != "Ayder-Compress"}
+        headers["Accept"] = PAGE_TYPES if self._trial.choose() else JSON_TYPE
+        if not self._trial.binary:
+            self.call.query["stream_ms"] = None
+        elif self._bandwidth.is_low:
+            headers["Ayder-Compress"] = codec()
+        self.call.headers = headers
 
     async def _read(self, pages: deque[Page], until: float, waited: bool) -> bool:
         """Reads a piece of the response, and tells whether there may be more."""
@@ -185,7 +199,7 @@ class Response:
             body = await self._conn.read_all()
             self.size, self._reading = len(body), monotonic() - self.answered_at
             decode = binary_page if self._conn.content_type.startswith(BINARY_TYPE) else json_page
-            pages.append(self._note(decode(await self._expand(body)), 0, waited))
+            pages.append(self._note(await self._decode(decode, body), 0, waited))
             return False
         began = monotonic()
         piece = await self._conn.read(until)
@@ -197,22 +211,29 @@ class Response:
             size, sent_ms = FRAME.unpack_from(self._rest)
             if len(self._rest) < (end := FRAME.size + size):
                 break
-            page = binary_page(await self._expand(bytes(self._rest[FRAME.size : end])))
+            page = await self._decode(binary_page, bytes(self._rest[FRAME.size : end]))
             pages.append(self._note(page, (sent_ms & SENT_MS_MASK) / 1000, waited))
             del self._rest[:end]
         return bool(piece)
 
-    async def _expand(self, body: bytes) -> bytes:
+    async def _decode(self, decode: Callable[[bytes], Page], body: bytes) -> Page:
         plain = await expand(self._io, body)
         self._bandwidth.note(len(plain), self._reading)
         self.saved, self._reading = self.saved + len(plain) - len(body), 0
-        return plain
+        try:
+            return decode(plain)
+        except (ValueError, LookupError, TypeError) as error:
+            if not self._trial.binary:
+                raise
+            raise UndecodableError(f"a page does not decode: {error}") from error
 
     def _note(self, page: Page, sent: float, waited: bool) -> Page:
         now = monotonic()
         page.arrived_at = now if waited else self._empty_at
         self.late |= self._began - (now - sent) > LATE_SECONDS
         self._began = max(self._began, page.arrived_at - sent)
+        if not self._last and (warning := self._trial.succeeded()):
+            log(logging.WARNING, "%s", warning)
         self._last, self.lasted = page, sent
         self.attempts.progressed()
         return page

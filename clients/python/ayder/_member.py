@@ -23,7 +23,7 @@ from ._io import Changes, Signal
 from ._loops import Loop
 from ._membership import Group, Membership
 from ._pace import BINARY_PAGE_MESSAGES, Pace
-from ._pages import BINARY_TYPE, Deadline, Offset, Offsets, Page, Place, offset_list
+from ._pages import Deadline, Offset, Offsets, Page, Place, offset_list
 from ._progress import Progress
 from ._resets import Resets
 from ._transport import CLEANUP_SECONDS, POLL_SECONDS, WARN_SECONDS, Call, Transport
@@ -283,7 +283,6 @@ class Member:
     def _poll(self, after: str | None, generation: int, wait: float, read: Offsets | None = None) -> Call:
         call = self._membership.call("/poll", {"offsets": offset_list(read)} if read else None)
         call.query = {"member": self._membership.id, "generation": generation, "wait_ms": to_ms(wait), "after": after}
-        call.headers = {**call.headers, "Accept": f"{BINARY_TYPE};extra=binary, application/json;q=0.9"}
         call.wait, call.stop, call.fetches = wait, self._interrupt, True
         return call
 

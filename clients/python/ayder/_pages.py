@@ -158,6 +158,8 @@ def binary_page(body: bytes) -> Page:
         longs.byteswap()
         ints.byteswap()
     key_sizes, value_sizes, extra_sizes, flags = ints[4::8], ints[5::8], ints[6::8], ints[7::8]
+    if sum(key_sizes) + sum(value_sizes) + sum(extra_sizes) != size:
+        raise ValueError("the sizes in the page do not add up")
     data = BytesIO(body)
     data.seek(HEAD.size)
     read = data.read

@@ -17,6 +17,7 @@ from urllib.parse import quote
 
 from ._classify import RETRIED, failed_on_the_way, may_be_permanent, may_have_effect
 from ._errors import AyderError, ClosedError, ServerError, UnavailableError, UncertainError, log, refusal
+from ._format import Format, Trial
 from ._http import Connection, Server, WaitLimits
 from ._io import IO, BackgroundTask, Ready, Signal
 from ._quota import Quota
@@ -67,7 +68,7 @@ class Call:
     fetches: bool = False  # It asks for more work.
     in_session: bool = False  # Its idempotency key is a session's.
     logs_aside: bool = False  # A log handler may be waiting for it, so it must not wait for one.
-    upload: Upload | None = None  # It makes the headers and the body of each attempt.
+    trial: Trial | None = None  # It chooses the format of each attempt. An Upload also makes its headers and body.
     # Only a producer's batches have the rest.
     single_attempt: bool = False  # Its caller decides when it goes again.
     on_retry: Callable[[AyderError], None] | None = None  # This is told why. With it, an outage has no time limit.
@@ -129,7 +130,14 @@ class Loop(Protocol):
 
 class Transport:
     def __init__(
-        self, io: IO, routes: Routes, tokens: Tokens, timeout: float, retry_for: float, shutdown_timeout: float
+        self,
+        io: IO,
+        routes: Routes,
+        tokens: Tokens,
+        timeout: float,
+        retry_for: float,
+        shutdown_timeout: float,
+        plain_text: bool,
     ) -> None:
         self.io, self.routes, self.timeout, self.retry_for = io, routes, timeout, retry_for
         self.closing = Signal()  # This ends the program's calls, while consumers and workers still tell the server.
@@ -138,7 +146,8 @@ class Transport:
         self.on_ack: dict[tuple[str, str, str], Callable[[], None]] = {}
         self.failed_producers = deque[Callable[[], None]](maxlen=FAILED_PRODUCERS_MAX)  # Each raises an untold error.
         self.sessions = Sessions()
-        self.uploads = Uploads(io)
+        self.uploads = Uploads(io, plain_text)
+        self.page_format = Format("pages", plain_text)
         self.rocket_topics: set[str] = set()  # These refuse idempotency keys.
         self.pid = os.getpid()
         self.tokens = tokens
@@ -158,7 +167,7 @@ class Transport:
     ) -> Call:
         query = {"envelope": 1, "partition": partition, "route": "key" if partition is None else None}
         path = "/broker/topics" + path_of(topic) + "/produce-ndjson"
-        return Call("POST", path, query, write=True, deadline=until, upload=Upload(self.uploads, batch, bytes_max))
+        return Call("POST", path, query, write=True, deadline=until, trial=Upload(self.uploads, batch, bytes_max))
 
     async def do(self, call: Call) -> Any:
         """Returns the JSON of a successful response, or None if it is empty."""
@@ -257,8 +266,9 @@ class Attempts:
         self._token = await transport.tokens.get(self._stop, call.deadline)
         self._cluster = to.way() if to else transport.routes.given
         self._server = server = await self._cluster.choose(self._stop, call.deadline)
-        if call.upload:
-            call.query["format"], call.headers, call.body = await call.upload.prepare()
+        if isinstance(call.trial, Upload):
+            risky = not (call.idempotent and transport.retry_for > 0)
+            call.query["format"], call.headers, call.body = await call.trial.prepare(risky)
         request = self._encode()
         if monotonic() >= call.deadline:  # On an open connection it would still leave, and be in doubt.
             raise self._give_up(self._unavailable(late=True), late=True) from self._last_error
@@ -290,8 +300,10 @@ class Attempts:
             self._transport.routes.learn_from(self._server, self._transport.tokens.headers)
         if status < 300:
             self._transport.tokens.note_accepted()
-            if self._call.upload:
-                self._call.upload.note_stored(headers.get("accept-post", ""))
+            if isinstance(upload := self._call.trial, Upload):
+                upload.note_stored(headers.get("accept-post", ""))
+                if warning := upload.succeeded():
+                    await self._log(logging.WARNING, "%s", warning)
             return conn
         # The Retry-After of a 503 is about one node, and is longer than an election.
         if status == 429 and (after := headers.get("retry-after", "")).isdecimal():
@@ -313,7 +325,7 @@ class Attempts:
     async def failed(self, error: OSError | ServerError) -> None:
         """Waits until the next attempt is due, or raises the call's error."""
         call, budget = self._call, self._budget
-        if call.upload and call.upload.falls_back(error):
+        if call.trial and call.trial.changes_format(error, self._connected):
             self._sent = False
             return
         again = self._classify(error)
@@ -350,7 +362,7 @@ class Attempts:
             budget.failing_since = since = budget.failing_since or now
             deadline = min(math.inf if call.on_retry else since + self._transport.retry_for, call.deadline)
         if again and (call.idempotent or not self._doubt.uncertain) and now + pause < deadline:
-            await self._log_retry(self._failures[self._server])
+            await self._log(logging.INFO, "trying again: %s", self._failures[self._server])
             self._sent, self._retry_after, self._pause = False, 0, min(2 * self._pause, PAUSE_MAX_SECONDS)
             await self._transport.io.wait(self._stop, seconds=pause)
             if not (self._doubt.uncertain and call.write) or self._doubt.seconds() < KEY_SECONDS:
@@ -391,9 +403,9 @@ class Attempts:
             self._failures[self._server] = f"{self._server.url.geturl()}: {str(error) or silence}"
             self._last_error = error.with_traceback(None)  # Its frames refer to this, and would keep the body.
 
-    async def _log_retry(self, failure: str) -> None:
+    async def _log(self, level: int, message: str, detail: str) -> None:
         async def write() -> None:
-            log(logging.INFO, "trying again: %s", failure)
+            log(level, message, detail)
 
         if self._call.logs_aside:
             BackgroundTask(self._transport.io).start(0, write)

@@ -310,19 +310,40 @@ class FormatTest(Scripted):
         call.result()
         return asked
 
-    def test_a_refused_binary_batch_goes_again_as_lines_with_its_key_and_its_doubt(self) -> None:
+    def test_a_refused_binary_batch_goes_again_as_lines_with_its_key(self) -> None:
         for status, code in (400, "unknown_parameter"), (400, "bad_parameter"), (415, "x"), (413, "x"), (400, ""):
             self.client = self.enterContext(ayder.Client(self.url, timeout=120, retry_for=120))
             self.assertEqual(self.once().values, "x")
             call = self.threads.submit(self.client.produce_batch, "t", ["x", "y"])
-            asked = [self.next().lose(), self.next().answer(status, error=code), self.next().offer()]
+            asked = [self.next().answer(status, error=code), self.next().offer()]
             call.result()
-            self.assertEqual([one.query.get("format") for one in asked], ["batch", "batch", None])
-            self.assertEqual((asked[2].key, asked[2].values), (asked[0].key, "xy"))
-            self.assertIn("retry_ms", asked[2].header or "")
+            self.assertEqual([one.query.get("format") for one in asked], ["batch", None])
+            self.assertEqual((asked[1].key, asked[1].values), (asked[0].key, "xy"))
             self.assertEqual(self.once().values, "x")
             with patch("ayder._fallback.monotonic", lambda: time.monotonic() + 60):
                 self.assertIn("format", self.once().query)
+
+    def test_an_uncertain_batch_goes_again_as_lines_unless_those_are_too_large(self) -> None:
+        self.once()
+        call = self.produce(bytes(100))
+        asked = [self.next().lose(), self.next().answer(413, error="body_too_large"), self.next().offer()]
+        call.result()
+        self.assertEqual([one.query.get("format") for one in asked], ["batch", None, "batch"])
+        for retry in asked[1:]:
+            self.assertEqual(retry.key, asked[0].key)
+            self.assertIn("retry_ms", retry.header or "")
+
+    def test_a_batch_is_lines_by_the_setting_or_without_retries(self) -> None:
+        clients = [
+            ayder.Client(self.url, timeout=120, plain_text=True),
+            ayder.Client(self.url, timeout=120, retry_for=0),
+        ]
+        with patch.dict("os.environ", AYDER_PLAIN_TEXT="1"):
+            clients.append(ayder.Client(self.url, timeout=120))
+        self.client._calls._transport.rocket_topics.add("t")
+        for client in self.client, *map(self.enterContext, clients):
+            self.client = client
+            self.assertEqual([self.once().query.get("format") for _ in range(2)], [None, None])
 
     def test_a_refusal_of_the_message_keeps_the_format(self) -> None:
         self.once()

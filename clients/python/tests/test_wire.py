@@ -500,4 +500,5 @@ class MemberTest(unittest.TestCase):
             loop = self.take(self.client.consume("t", "g", session=300), 9)
             head, gap, body = binary([0], 1).partition(b"\r\n\r\n")
             self.expect("poll", []).answer(head + gap + body[:kept])
+            self.expect("poll", []).answer(page("a")[:-1])  # Its retry in JSON fails too.
             self.assertRaises(ValueError, loop.result)

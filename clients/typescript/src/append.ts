@@ -1,7 +1,7 @@
-import { isGatewayError, mayHaveEffect } from "./classify.js";
+import { hasStatus } from "./classify.js";
 import { Bandwidth, type Bytes, compress, mayCompress } from "./compression.js";
-import { hasCode, refusalIn, ServerError } from "./errors.js";
-import { Fallback } from "./fallback.js";
+import type { ServerError } from "./errors.js";
+import { type Format, Trial } from "./format.js";
 import type { Reply } from "./http.js";
 import { Quota } from "./quota.js";
 import type { Rows } from "./rows.js";
@@ -42,17 +42,46 @@ interface Append extends Pick<Call, "signal" | "deadline" | "session" | "doubt" 
   after?: string;
 }
 
-/** With these, gateways refuse a body for its content. */
-const firewallStatuses = [400, 403, 406, 422];
+/** The format of one batch. Its attempts may differ in that, because deduplication looks only at the key. */
+class Upload extends Trial {
+  /** The current attempt is lines only as a precaution. */
+  #isCautious = false;
+  /** Those lines were, so the call goes on in binary. */
+  #isTooLarge = false;
+  #lines?: Bytes;
 
-/** Tells whether the last attempt of a binary batch has stored nothing, and NDJSON could succeed. */
-function mayRefuseFormat(refusal: unknown, rows: Rows): boolean {
-  if (!(refusal instanceof ServerError) || mayHaveEffect(refusal)) return false;
-  // Many short messages are smaller as lines.
-  if (refusal.status === 413) return rows.count > 1 && rows.toLines().length < rows.length;
-  if (refusal.status === 415 || (isGatewayError(refusal) && firewallStatuses.includes(refusal.status))) return true;
-  // A proxy, or the program's fetch, can cause the last two.
-  return hasCode(refusal, "unknown_parameter", "bad_parameter", "bad_ndjson", "bad_gzip");
+  constructor(
+    format: Format,
+    readonly rows: Rows,
+    /** It has no retry. */
+    readonly isRisky: boolean,
+    readonly mayBeBinary: boolean,
+  ) {
+    super(format);
+  }
+
+  get lines(): Bytes {
+    this.#lines ??= this.rows.toLines();
+    return this.#lines;
+  }
+
+  override choose(): boolean {
+    const isPossible = this.mayBeBinary && this.format.allowsBinary && !this.isRefused;
+    this.#isCautious = isPossible && !this.#isTooLarge && (this.isRisky || Boolean(this.cause));
+    return this.beginAttempt(isPossible && !this.#isCautious);
+  }
+
+  override changesFormat(error: unknown, isUncertain: boolean): boolean {
+    if (!this.#isCautious || isUncertain || !hasStatus(error, 413)) return super.changesFormat(error, isUncertain);
+    this.#isTooLarge = this.rows.length < this.lines.length;
+    return this.#isTooLarge;
+  }
+
+  protected override mayRefuseFormat(error: ServerError): boolean {
+    // Many short messages are smaller as lines.
+    if (error.status === 413) return this.rows.count > 1 && this.lines.length < this.rows.length;
+    return error.status === 400 || super.mayRefuseFormat(error); // So the server refuses an altered batch.
+  }
 }
 
 /** Makes the produces of a client and of its producers. */
@@ -66,49 +95,44 @@ export class Appender {
   /** It is the first that has stopped. Its flush throws why. */
   stoppedProducer?: { flush(): Promise<void> };
   readonly #bandwidth = new Bandwidth();
-  #isOffered = false;
   /** An old follower relays a new leader's offer, and yet refuses binary batches. */
-  readonly #onlyLines = new Fallback();
+  #isOffered = false;
 
   constructor(readonly transport: Transport) {
     this.quota = new Quota(transport);
   }
 
   /**
-   * Sends a binary batch once the server has offered that, and otherwise NDJSON. A retry may have another format,
-   * because deduplication looks only at the key. The lines fit into `bytesMax`; tiny messages take more in binary.
+   * Sends a binary batch once the server has offered that, and otherwise NDJSON. The lines fit into `bytesMax`; tiny
+   * messages take more in binary.
    */
   async append(topic: string, rows: Rows, append: Append, bytesMax = Infinity): Promise<Stored> {
-    const isBinary = this.#isOffered && !this.#onlyLines.isActive;
-    const shrinks = this.#bandwidth.needsCompression || (rows.length > bytesMax && mayCompress());
-    const packed = isBinary && shrinks ? await compress(rows.pack()) : undefined;
-    if (!isBinary || (packed ?? rows).length > bytesMax) return this.#post(topic, rows.toLines(), append);
-    const shared = { doubt: {}, ...append };
-    try {
-      return await this.#post(topic, rows.pack(), shared, "batch", packed);
-    } catch (error) {
-      if (!mayRefuseFormat(refusalIn(error), rows)) throw error;
-    }
-    const stored = await this.#post(topic, rows.toLines(), shared);
-    this.#onlyLines.begin();
-    return stored;
-  }
-
-  async #post(topic: string, plain: Bytes, append: Append, format?: "batch", packed?: Bytes): Promise<Stored> {
     const { partition, key, after, ...rest } = append;
-    const route = partition === undefined ? "key" : undefined;
-    const query = { envelope: 1, partition, route, idempotency_key: key, after, format };
-    const path = pathOf(["broker", "topics", topic, "produce-ndjson"], query);
+    const { batchFormat, retryForMs } = this.transport;
     const bandwidth = this.#bandwidth;
-    const headers = packed && { "Content-Encoding": "gzip" };
-    const [began, transferred] = [performance.now(), bandwidth.transferred];
-    const onReply = (reply: Reply) => {
-      bandwidth.note(plain.length, performance.now() - began, bandwidth.transferred - transferred);
-      this.#isOffered = Boolean(reply.header("accept-post")?.includes(batchType));
+    const [isOffered, isRisky] = [this.#isOffered, !key || retryForMs <= 0];
+    const shrinks = bandwidth.needsCompression || (rows.length > bytesMax && mayCompress());
+    const packs = isOffered && batchFormat.allowsBinary && !isRisky && shrinks;
+    const packed = packs ? await compress(rows.pack()) : undefined;
+    const trial = new Upload(batchFormat, rows, isRisky, isOffered && (packed ?? rows).length <= bytesMax);
+    const route = partition === undefined ? "key" : undefined;
+    let [bytes, began, transferred] = [0, 0, 0];
+    const prepare = () => {
+      const format = trial.choose() ? "batch" : undefined;
+      const query = { envelope: 1, partition, route, idempotency_key: key, after, format };
+      const path = pathOf(["broker", "topics", topic, "produce-ndjson"], query);
+      const plain = format ? rows.pack() : trial.lines;
+      [bytes, began, transferred] = [plain.length, performance.now(), bandwidth.transferred];
+      if (format && packed) return { path, headers: { "Content-Encoding": "gzip" }, body: packed };
+      return { path, headers: undefined, body: plain };
     };
-    const body = packed ?? plain;
-    const call = { method: "POST", path, headers, body, write: true, once: !key, direct: true, onReply, ...rest };
-    const stored = await this.transport.do(call, toStored);
+    const onReply = (reply: Reply) => {
+      bandwidth.note(bytes, performance.now() - began, bandwidth.transferred - transferred);
+      this.#isOffered = Boolean(reply.header("accept-post")?.includes(batchType));
+      trial.succeeded();
+    };
+    const call = { method: "POST", write: true, once: !key, direct: true, trial, prepare, onReply, ...rest };
+    const stored = await this.transport.do({ ...call, ...prepare() }, toStored);
     if (stored.sealed && !key) this.rocketTopics.delete(topic); // It has been made anew.
     return stored;
   }

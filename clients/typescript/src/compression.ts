@@ -3,6 +3,8 @@ import { join, lengthOf, Pieces } from "./pieces.js";
 
 /** This is also the size of a sample. */
 const compressedBytesMin = 4 << 10;
+/** A smaller saving is not worth the time for decompressing. */
+const shrunkShareMax = 3 / 4;
 /** A faster link carries plain bytes about as soon as gzip and gunzip are done. */
 const fastBytesPerMs = 25_000;
 /** A near server may take this long besides, as for its fsync. */
@@ -62,7 +64,7 @@ export async function compress(data: Uint8Array): Promise<Bytes | undefined> {
   if (data.length < compressedBytesMin) return undefined;
   if (data.length > 8 * compressedBytesMin && !(await compress(data.subarray(0, compressedBytesMin)))) return undefined;
   const packed = await run("gzip", data, data.length >> 1);
-  return packed.length <= (data.length * 3) / 4 ? packed : undefined;
+  return packed.length <= data.length * shrunkShareMax ? packed : undefined;
 }
 
 /** Content-Encoding does not tell, because fetch leaves that header on a body that it has expanded. */

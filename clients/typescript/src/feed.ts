@@ -1,9 +1,9 @@
 import { isOutage } from "./classify.js";
 import { Bandwidth } from "./compression.js";
 import { Fallback } from "./fallback.js";
+import { Trial } from "./format.js";
 import { type Pace, pageMessages } from "./pace.js";
-import { framesIn, isStream, type Page, pageTypes, toPage } from "./page.js";
-import { lengthOf } from "./pieces.js";
+import { isStream, type Page, pagesIn, pageTypes } from "./page.js";
 import { type Call, pathOf, type Query, type Transport } from "./transport.js";
 import { Waker } from "./waker.js";
 
@@ -159,26 +159,28 @@ export class Feed {
   /** Passes on the pages of one response as they arrive. It has at least one. */
   async #fetch(supply: Supply, { segments, query, ...rest }: PageRequest, arrivals: Arrivals): Promise<void> {
     const { pace } = this;
+    const trial = new Trial(this.transport.pageFormat);
+    const prepare = () => {
+      const isBinary = trial.choose();
+      const stream = isBinary ? query.stream_ms : undefined;
+      const path = pathOf(segments, { ...query, stream_ms: stream, max_bytes: pace.bytes }); // It may have shrunk.
+      const compressed = isBinary && this.#bandwidth.needsCompression && { "Ayder-Compress": "gzip" };
+      return { path, headers: { ...rest.headers, Accept: isBinary ? pageTypes : "application/json", ...compressed } };
+    };
     const call: Call = {
       ...rest,
-      get path() {
-        return pathOf(segments, { ...query, max_bytes: pace.bytes }); // A retry may ask for less.
-      },
-      headers: {
-        ...rest.headers,
-        Accept: pageTypes,
-        ...(this.#bandwidth.needsCompression && { "Ayder-Compress": "gzip" }),
-      },
+      ...prepare(),
+      trial,
+      prepare,
       signal: supply.abort.signal,
       // The next page may not shrink, so the pace is that at which this response would have come plain.
       onBody: (bytes, ms, isWhole, type) =>
         pace.measure(bytes * this.#ratio, ms * this.#ratio, isWhole, isStream(type)),
     };
-    for await (const frame of this.transport.parts(call, framesIn)) {
-      const page = toPage(frame);
-      const bytes = lengthOf(frame.pieces);
-      this.#bandwidth.note(bytes, frame.wireMs);
-      this.#ratio = bytes / frame.wireBytes;
+    for await (const { page, bytes, wireBytes, wireMs } of this.transport.parts(call, pagesIn)) {
+      if (arrivals.count === 0) trial.succeeded();
+      this.#bandwidth.note(bytes, wireMs);
+      this.#ratio = bytes / wireBytes;
       arrivals.note(page);
       supply.pages.push(page);
       this.waker.wake();

@@ -1,4 +1,5 @@
 import { expand, isCompressed } from "./compression.js";
+import { UndecodableError } from "./format.js";
 import { between, join, lengthOf, Pieces } from "./pieces.js";
 import { nameOf, type Offset, type TopicPartition } from "./progress.js";
 import type { WireResets } from "./resets.js";
@@ -26,12 +27,11 @@ const frameHeadBytes = 8;
 /** The byte above names the codec. */
 const sentMsMask = 0xffffff;
 
-/** The bytes of a page. */
+/** A page, and how it has come. */
 interface Frame {
-  type: string | null;
-  pieces: Uint8Array[];
-  /** The server has sent it this long after the first page of its response. */
-  sentMs: number;
+  page: Page;
+  /** This is its expanded size. */
+  bytes: number;
   /** So many bytes have come for it, and the last this long after the first. */
   wireBytes: number;
   wireMs: number;
@@ -113,18 +113,18 @@ export function isStream(type: string | null): boolean {
 }
 
 /** Yields the pages of a response as they arrive. It yields at least one, or throws. */
-export async function* framesIn(body: AsyncIterable<Uint8Array>, type: () => string | null): AsyncGenerator<Frame> {
+export async function* pagesIn(body: AsyncIterable<Uint8Array>, type: () => string | null): AsyncGenerator<Frame> {
   let pieces: Uint8Array[] = [];
   let [bytes, count, beganAt] = [0, 0, 0];
-  const toFrame = async (type: string | null, page: Uint8Array[], sentMs: number): Promise<Frame> => {
+  const toFrame = async (type: string | null, wire: Uint8Array[], sentMs: number): Promise<Frame> => {
     const wireMs = performance.now() - beganAt;
-    return {
-      type,
-      pieces: isCompressed(page) ? [await expand(page)] : page,
-      sentMs,
-      wireBytes: lengthOf(page),
-      wireMs,
-    };
+    try {
+      const plain = isCompressed(wire) ? [await expand(wire)] : wire;
+      const page = type?.startsWith(binaryType) ? fromBinary(plain, sentMs) : fromJSON(parseBytes(join(plain)));
+      return { page, bytes: lengthOf(plain), wireBytes: lengthOf(wire), wireMs };
+    } catch (cause) {
+      throw new UndecodableError(cause);
+    }
   };
   for await (const piece of body) {
     if (bytes === 0) beganAt = performance.now();
@@ -143,10 +143,6 @@ export async function* framesIn(body: AsyncIterable<Uint8Array>, type: () => str
   }
   if (!isStream(type())) yield toFrame(type(), pieces, 0);
   else if (bytes > 0 || count === 0) throw new Error("the response is cut short");
-}
-
-export function toPage({ type, pieces, sentMs }: Frame): Page {
-  return type?.startsWith(binaryType) ? fromBinary(pieces, sentMs) : fromJSON(parseBytes(join(pieces)));
 }
 
 function nextOf({ topic, partition, next_offset, history }: WirePartition): Offset {

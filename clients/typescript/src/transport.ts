@@ -4,6 +4,7 @@ import { Cluster, type Server } from "./cluster.js";
 import type { Limits } from "./deadline.js";
 import { dispatch, findDispatcher } from "./dispatcher.js";
 import { refusal, ServerError, UnavailableError, UncertainError } from "./errors.js";
+import { Format, type Trial, UndecodableError } from "./format.js";
 import { Abort, type Reply, toReply } from "./http.js";
 import { join } from "./pieces.js";
 import { Routes } from "./routes.js";
@@ -65,6 +66,11 @@ export interface ClientOptions {
   onWarning?: (message: string, cause?: unknown) => void;
   /** If false, calls for other clusters keep going through the given servers. */
   learnRoutes?: boolean;
+  /**
+   * Keeps batches and pages in uncompressed JSON, for a gateway that has to read them. In Node, so does
+   * AYDER_PLAIN_TEXT=1 in the environment. Otherwise the client falls back to that when the binary form fails.
+   */
+  plainText?: boolean;
   /** Replaces the global one: for proxies, certificates or tracing. */
   fetch?: typeof fetch;
 }
@@ -120,6 +126,10 @@ export interface Call extends Limits {
   refusals?: Refusals;
   /** It is made so often that it bypasses Node's fetch. Its headers must be valid, and its path escaped. */
   direct?: boolean;
+  /** It is told of each failed attempt. */
+  trial?: Trial;
+  /** Returns the request for the attempt after a failed one. */
+  prepare?: () => Pick<Call, "path" | "headers" | "body">;
   /** Is told of the head of a successful response. */
   onReply?: (reply: Reply) => void;
   /** Is told how much of a successful response has come in what time, whether that was all, and its Content-Type. */
@@ -153,6 +163,12 @@ function unsent({ code = "", message = "", syscall, errors }: Cause): boolean {
   if (errors) return errors.every(unsent); // The name had several addresses.
   if (syscall === "connect" || syscall === "getaddrinfo" || /ECONNREFUSED|ENOTFOUND|EAI_AGAIN/.test(code)) return true;
   return handshakeFailure.test(code) || handshakeFailure.test(message);
+}
+
+/** Tells whether a failed attempt may have taken effect. */
+function mayHaveArrived(error: unknown): boolean {
+  if (error instanceof ServerError) return mayHaveEffect(error);
+  return !(error instanceof NoTokenError) && !unsent((error as { cause?: Cause }).cause ?? {});
 }
 
 function warn(options: ClientOptions, message: string, cause?: unknown): void {
@@ -274,6 +290,14 @@ class Attempts {
 
   /** Waits until the next attempt is due, or throws the call's error. */
   async failed(server: Server, error: unknown): Promise<void> {
+    const { call } = this;
+    if (call.signal?.aborted || !call.trial?.changesFormat(error, mayHaveArrived(error))) {
+      await this.#backOff(server, error);
+    }
+    Object.assign(call, call.prepare?.());
+  }
+
+  async #backOff(server: Server, error: unknown): Promise<void> {
     if (this.call.signal?.aborted) this.cluster.abandoned();
     if (this.call.deadline?.caused(this.call.signal?.reason)) this.#cutShort(server);
     else if (this.call.signal?.aborted && !this.#current?.request.connecting) this.noteDoubt();
@@ -284,10 +308,10 @@ class Attempts {
     this.#failures.set(server, lacksToken ? message : `${server.url}: ${cause?.message || cause?.code || message}`);
     const refused = error instanceof ServerError;
     const again = !this.call.single && !this.#isRefusedTooLong(error) && (!refused || this.#isTemporary(error));
-    if (refused ? mayHaveEffect(error) : !lacksToken && !unsent(cause ?? {})) this.noteDoubt();
+    if (mayHaveArrived(error)) this.noteDoubt();
     const isUnauthorized = hasStatus(error, 401);
     const renewed = isUnauthorized && (await this.#renewToken(server));
-    if (renewed instanceof NoTokenError) return this.failed(server, renewed);
+    if (renewed instanceof NoTokenError) return this.#backOff(server, renewed);
     this.#isRenewed = renewed;
     if (renewed) return;
     if (again) this.call.onFailure?.(this.#unavailable());
@@ -400,12 +424,16 @@ class Attempts {
 
 /** Makes requests and event streams that go on through failures. */
 export class Transport {
+  readonly batchFormat: Format;
+  readonly pageFormat: Format;
   readonly #routes: Routes;
   readonly #options: ClientOptions;
   readonly #tokens: Tokens;
 
   constructor(servers: readonly string[], options: ClientOptions) {
     this.#options = options;
+    this.batchFormat = new Format("batches", options.plainText, this.warn.bind(this));
+    this.pageFormat = new Format("pages", options.plainText, this.warn.bind(this));
     this.#tokens = new Tokens(options, this.timeoutMs, (message) => this.warn(message));
     // A redirect would lose the token, and a browser's cache makes equal requests wait for each other.
     const given = new Cluster(servers, (url, init) =>
@@ -440,10 +468,11 @@ export class Transport {
 
   async #retry<T, Wire>(attempts: Attempts, read: (wire: Wire) => T): Promise<T> {
     const { call } = attempts;
-    const unchanging = call.session ? undefined : this.#sender(call, call.headers);
+    const unchanging = call.session || call.prepare ? undefined : this.#sender(call, call.headers);
     for (;;) {
       const server = await attempts.choose();
-      const send = unchanging ?? this.#sender(call, { ...call.headers, "Ayder-Session": attempts.sessionHeader() });
+      const session = call.session ? { "Ayder-Session": attempts.sessionHeader() } : undefined;
+      const send = unchanging ?? this.#sender(call, { ...call.headers, ...session });
       const pieces: Uint8Array[] = [];
       try {
         for await (const piece of this.#attempt(server, send, attempts)) pieces.push(piece);
@@ -472,8 +501,8 @@ export class Transport {
     split: (body: AsyncIterable<Uint8Array>, type: () => string | null) => AsyncIterable<T>,
   ): AsyncGenerator<T, void> {
     const attempts = this.#attemptsOf(call);
-    const send = this.#sender(call, call.headers);
     for (let hasBegun = false; !hasBegun; ) {
+      const send = this.#sender(call, call.headers);
       const server = await attempts.choose();
       try {
         for await (const part of split(this.#attempt(server, send, attempts), () => attempts.type)) {
@@ -482,7 +511,9 @@ export class Transport {
           yield part;
         }
       } catch (error) {
-        if (!hasBegun) await attempts.failed(server, error);
+        if (hasBegun) return;
+        if (error instanceof UndecodableError && !call.trial?.isBinary) throw error.cause;
+        await attempts.failed(server, error);
       }
     }
   }

@@ -3,17 +3,21 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { test } from "node:test";
 import zlib from "node:zlib";
-import { Client, type Message } from "ayder";
+import { Client, type ClientOptions, type Message } from "ayder";
 
 const { AYDER_SERVER = "" } = process.env;
 const options = { token: "dev", timeoutMs: 120_000, retryForMs: 120_000 };
 const client = new Client(AYDER_SERVER, options);
 
 /** Makes a client that keeps its requests. `answer` gets their count so far, and a way to the real server. */
-function recording(answer = (_: number, send: () => Promise<Response>): Response | Promise<Response> => send()) {
+function recording(
+  answer = (_: number, send: () => Promise<Response>): Response | Promise<Response> => send(),
+  more: ClientOptions = {},
+) {
   const sent: { isBinary: boolean; headers: Headers; bytes: number }[] = [];
   const own = new Client(AYDER_SERVER, {
     ...options,
+    ...more,
     fetch: async (url, { headers, body, ...rest } = {}) => {
       const bytes = body instanceof Uint8Array ? body.length : 0;
       sent.push({ isBinary: String(url).includes("format=batch"), headers: new Headers(headers), bytes });
@@ -59,16 +63,35 @@ test("a refused binary batch goes again as lines, and is stored once", async () 
   ] as const;
   let offset = 0n;
   for (const [status, error] of refusals) {
-    const { own, sent, formats } = recording((count, send) => {
-      if (count === 2) return send().then(() => Promise.reject(new TypeError("fetch failed")));
-      return count === 3 ? Response.json({ error }, { status }) : send();
-    });
+    const { own, formats } = recording((count, send) => (count === 2 ? Response.json({ error }, { status }) : send()));
     for (const value of "abc") {
       const positions = await own.produceBatch("rollback", [{ value }, { value }], { partition: 0 });
       for (const position of positions) assert.equal(position.offset, offset++);
     }
-    assert.equal(formats(), "lines binary binary lines lines");
-    assert.match(sent[3]?.headers.get("Ayder-Session") ?? "", /retry_ms/);
+    assert.equal(formats(), "lines binary lines lines");
+  }
+});
+
+test("an uncertain batch goes again as lines, unless those are too large", async () => {
+  const { own, sent, formats } = recording((count, send) => {
+    if (count === 2) return send().then(() => Promise.reject(new TypeError("fetch failed")));
+    return count === 3 ? Response.json({ error: "body_too_large" }, { status: 413 }) : send();
+  });
+  for (const offset of [0n, 1n, 2n]) {
+    assert.equal((await own.produce("uncertain-form", new Uint8Array(100), { partition: 0 })).offset, offset);
+  }
+  assert.equal(formats(), "lines binary lines binary binary");
+  for (const { headers } of sent.slice(2, 4)) assert.match(headers.get("Ayder-Session") ?? "", /retry_ms/);
+});
+
+test("a batch is lines by the setting, or without retries", async () => {
+  const runs = [recording(undefined, { plainText: true }), recording(undefined, { retryForMs: 0 })];
+  process.env.AYDER_PLAIN_TEXT = "1";
+  runs.push(recording());
+  delete process.env.AYDER_PLAIN_TEXT;
+  for (const { own, formats } of runs) {
+    for (const value of "ab") await own.produce("plain-text", value);
+    assert.equal(formats(), "lines lines");
   }
 });
 
