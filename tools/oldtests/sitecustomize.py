@@ -30,12 +30,22 @@ if "unittest" in sys.orig_argv:
 
     def run(self: unittest.TestCase, result: unittest.TestResult | None = None) -> unittest.TestResult | None:
         if listed := self._testMethodName in os.environ["OLDTESTS_SKIPS"].split("\n"):
-            unittest.expectedFailure(getattr(type(self), self._testMethodName))
+            test = getattr(self, self._testMethodName)
+
+            def test_and_clean_up() -> None:
+                """After a failure, the cleanup may hang too."""
+                try:
+                    test()
+                finally:
+                    self.doCleanups()
+
+            setattr(self, self._testMethodName, unittest.expectedFailure(test_and_clean_up))
         signal.signal(signal.SIGALRM, lambda *_: self.fail("it hangs"))
-        signal.alarm(LISTED_SECONDS if listed else UNLISTED_SECONDS)
+        seconds = LISTED_SECONDS if listed else UNLISTED_SECONDS
+        signal.setitimer(signal.ITIMER_REAL, seconds, seconds)
         try:
             return run_plainly(self, result)
         finally:
-            signal.alarm(0)
+            signal.setitimer(signal.ITIMER_REAL, 0)
 
     unittest.TestCase.run = run  # type: ignore[method-assign]
