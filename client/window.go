@@ -72,8 +72,12 @@ func (w *window) add(ctx context.Context, m *Message, o *Submission) bool {
 		if w.full(w.batches, w.failed) && (!w.isHandler(ctx) || w.full(w.batches, nil)) {
 			return false
 		}
+		if n := len(w.batches); n > 0 && w.batches[n-1].state == batchWaiting {
+			w.batches[n-1].binary.Bytes() // This frees the separate buffer of its rows, for as long as it has to wait.
+		}
 		b := &batch{first: w.accepted}
-		b.binary = binarypage.NewBatch(w.lastCount*9/8, min(w.lastBytes, w.options.BatchBytes)*9/8)
+		// An eighth more than the last, whose rows can make it nearly twice BatchBytes.
+		b.binary = binarypage.NewBatch(w.lastCount*9/8, min(w.lastBytes/2, w.options.BatchBytes)*9/4)
 		b.add(m)
 		w.batches = append(w.batches, b)
 		w.sendAllowed()

@@ -1,9 +1,11 @@
 package client
 
 import (
+	"context"
 	"io"
 	"net"
 	"net/http"
+	"runtime"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -72,6 +74,31 @@ func TestAFullPipelineIsCalledBackInAStallAndRecovers(t *testing.T) {
 		if l.underWayMax != inFlightDefault {
 			t.Errorf("%d requests at once after the stall", l.underWayMax)
 		}
+	})
+}
+
+func TestAFullProducerOfTinyMessagesWastesLittleMemory(t *testing.T) {
+	liveBytes := func() int {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return int(stats.HeapAlloc)
+	}
+	l := orderedLog{fault: refuseDial}
+	l.run(t, Options{}, func(t *testing.T, c *Client) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		p := c.NewProducer(t.Context(), "t", ProducerOptions{})
+		before, count := liveBytes(), 0
+		for m := (Message{Value: make([]byte, 8)}); p.Send(ctx, m) == nil; count++ {
+			if count%1000 == 0 {
+				time.Sleep(time.Millisecond)
+			}
+		}
+		if grown := liveBytes() - before; count < 250_000 || grown > 14<<20 {
+			t.Errorf("%d messages take %d KiB", count, grown>>10)
+		}
+		_ = p.Close(ctx)
 	})
 }
 

@@ -2,12 +2,11 @@
 
 from enum import Enum, auto
 from functools import cached_property
-from operator import itemgetter
 from typing import Any
 
 from ._errors import Failure
 from ._io import Signal
-from ._rows import Encoded, messages_in, pack, split
+from ._rows import Encoded, line_sizes, messages_in, pack, split
 from ._sessions import Session
 from ._transport import Doubt
 from ._values import Position, positions_in
@@ -45,7 +44,7 @@ class Batch:
         self.start = start  # Its producer had accepted so many bytes before it.
         self.body, self.count = b"", 0
         self.size = 0  # Its messages count as so many bytes.
-        self._sizes: list[int] = []
+        self._sizes: tuple[int, ...] = ()
         self.state = State.WAITING
         self.left_at = 0.0
         self.call_back = Signal()  # This ends its attempts, while it is under way.
@@ -62,7 +61,7 @@ class Batch:
         return self.start + self.size
 
     def fill(self, messages: list[Encoded], with_results: bool) -> None:
-        self._sizes = list(map(itemgetter(2), messages))
+        self._sizes = line_sizes(messages)
         self.body, self.count, self.size = pack(messages), len(messages), sum(self._sizes)
         if with_results:
             self._results = {i: each.result for i, each in enumerate(messages) if isinstance(each, Submitted)}

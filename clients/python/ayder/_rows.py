@@ -19,8 +19,11 @@ NAME_BYTES_MAX, DELAY_MS_MAX = 2**16 - 1, 2**63 - 1  # The layout holds no more.
 # JSON needs these around the parts of a message.
 LINE_BYTES, NULL_LINE_BYTES, KEY_BYTES, DELAY_BYTES, HEADERS_BYTES, PAIR_BYTES = 17, 14, 13, 12, 17, 6
 
-# A message's row, its data, and the size of its line. Limits count that size, so that they hold with an older server.
-Encoded = tuple[bytes, bytes, int]
+# An encoded message is the size of its line, the end of its row, and its data. Limits count that size, so that they
+# hold with an older server. It is one object because a full producer can queue half a million.
+Encoded = bytes
+PREFIX, LINE_SIZE = struct.Struct("<IIIII"), struct.Struct("<I")
+ROW_START = bytes(ROW.size - (PREFIX.size - LINE_SIZE.size))
 Pairs = list[tuple[str, bytes]]
 
 
@@ -53,7 +56,7 @@ def encode(
         size += HEADERS_BYTES
     if extra:
         data += extra
-    return ROW.pack(key_size, value_size, len(extra), flags), data, size
+    return PREFIX.pack(size, key_size, value_size, len(extra), flags) + data
 
 
 @lru_cache(256)
@@ -66,16 +69,22 @@ def _header_start(name: str, value_size: int) -> tuple[bytes, int]:
     return HEADER.pack(len(encoded), value_size) + encoded, pair_size
 
 
+def line_sizes(messages: Sequence[Encoded]) -> tuple[int, ...]:
+    return struct.unpack(f"<{len(messages)}I", b"".join(map(itemgetter(slice(LINE_SIZE.size)), messages)))
+
+
 def pack(messages: Sequence[Encoded]) -> bytes:
-    data = list(map(itemgetter(1), messages))
-    return b"".join([HEAD.pack(len(data), sum(map(len, data))), *data, *map(itemgetter(0), messages)])
+    """There must be at least one."""
+    data = list(map(itemgetter(slice(PREFIX.size, None)), messages))
+    rows = ROW_START.join(map(itemgetter(slice(LINE_SIZE.size, PREFIX.size)), messages))
+    return b"".join([HEAD.pack(len(data), sum(map(len, data))), *data, ROW_START, rows])
 
 
 def split(batch: bytes, sizes: Iterable[int]) -> Iterator[Encoded]:
     """Undoes `pack`."""
     at = HEAD.size
     for row, size in zip(_rows_of(batch), sizes, strict=True):
-        yield ROW.pack(*row), batch[at : (at := at + sum(row[:3]))], size
+        yield PREFIX.pack(size, *row) + batch[at : (at := at + sum(row[:3]))]
 
 
 def _rows_of(batch: bytes) -> Iterator[tuple[int, ...]]:

@@ -19,7 +19,7 @@ from ._classify import is_gateway_error
 from ._errors import AyderError, ClosedError, Failure, NotSentError, ServerError, UncertainError, log
 from ._fallback import Fallback
 from ._io import BackgroundTask, Changes, Exchanges, Signal
-from ._rows import Encoded
+from ._rows import LINE_SIZE, Encoded
 from ._sessions import Session
 from ._transport import (
     KEY_SECONDS,
@@ -103,7 +103,7 @@ class Window:
 
     def add(self, message: Encoded, for_handler: bool = False) -> bool:
         """Tells whether there was room. Failed batches take room until they are reported, but not the handler's."""
-        size, settings = message[2], self._settings
+        size, settings = LINE_SIZE.unpack_from(message)[0], self._settings
         with self._adding:
             failed = self.failed[:1] if self.failed and not for_handler else None
             held = self.accepted - (failed[0].start if failed else self._ended)
@@ -241,11 +241,11 @@ class Window:
     def _cut(self) -> Batch:
         """Makes a batch of the next messages. It is listed first, so that the window never seems to be empty."""
         self.batches.append(batch := Batch(self._taken))
-        waiting = self.queued
+        waiting, size_of = self.queued, LINE_SIZE.unpack_from
         messages = [waiting.popleft()]
-        room = self._settings.batch_bytes - messages[0][2]
+        room = self._settings.batch_bytes - size_of(messages[0])[0]
         for _ in range(min(len(waiting), BATCH_MESSAGES_MAX - 1)):
-            if (room := room - waiting[0][2]) < 0:
+            if (room := room - size_of(waiting[0])[0]) < 0:
                 break
             messages.append(waiting.popleft())
         batch.fill(messages, self.has_results)

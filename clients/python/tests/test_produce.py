@@ -8,6 +8,7 @@ import pickle
 import socket
 import threading
 import time
+import tracemalloc
 import unittest
 from base64 import b64decode
 from collections.abc import Callable
@@ -22,7 +23,7 @@ from urllib.parse import parse_qsl
 import ayder
 from ayder._compression import Bandwidth, compress
 from ayder._io import Asyncio
-from ayder._rows import encode, pack, to_lines
+from ayder._rows import encode, line_sizes, pack, to_lines
 from ayder._window import Window
 
 STORED = {"partition": 0, "first_offset": 7, "count": 1, "sealed": False, "batch_id": 1, "duplicate": False}
@@ -377,7 +378,7 @@ class FormatTest(Scripted):
         ):
             line = to_lines(pack([message])) + b"\n"
             with self.subTest(line):
-                self.assertEqual(message[2], len(line))
+                self.assertEqual(line_sizes([message]), (len(line),))
 
     def test_a_link_is_slow_only_after_several_slow_transfers(self) -> None:
         def after(*transfers: tuple[int, float, int]) -> bool:
@@ -434,6 +435,20 @@ class ProducerTest(Scripted):
         self.assertEqual([one.values for one in (first, second, third, last)], ["a", "bc", "d", "e" * 99])
         self.assertEqual((third.query["partition"], third.key[:2]), ("2", [first.key[0], "3"]))
         self.assertRaises(ayder.ClosedError, producer.send, "f")
+
+    def test_tiny_messages_take_less_memory_than_their_lines_would_as_strings(self) -> None:
+        producer, first = self.begin(batch_bytes=200_000)
+        count = 0
+        tracemalloc.start()
+        self.addCleanup(tracemalloc.stop)
+        with suppress(ayder.UnavailableError):
+            while True:
+                producer.send(f"{count:08}", deadline=0)
+                count += 1
+        self.assertLess(tracemalloc.get_traced_memory()[0] / count, 76)  # Each Python needs more for such a string.
+        first.answer()
+        self.next().answer()
+        self.next().answer()
 
     def test_a_batch_has_no_more_messages_than_a_server_takes(self) -> None:
         self.enterContext(patch("ayder._window.BATCH_MESSAGES_MAX", 1))
