@@ -55,7 +55,8 @@ func (c *Client) NewProducer(ctx context.Context, topic string, o ProducerOption
 		o.Partition = new(*o.Partition)
 	}
 	return &Producer{window: window{
-		client: c, ctx: ctx, topic: topic, options: o, changed: make(chan struct{}), limit: o.InFlight,
+		client: c, ctx: ctx, topic: topic, options: o, changed: make(chan struct{}),
+		policy: newPipelining(o.InFlight, o.BatchBytes, c.options.Timeout),
 	}}
 }
 

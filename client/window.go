@@ -11,16 +11,9 @@ import (
 	"ayder/internal/binarypage"
 )
 
-const (
-	inFlightDefault = 16
-	turnMin         = time.Millisecond // between batches that are not full, so that a near server gets large ones
-	outageWarnAfter = 5 * time.Second  // longer than a failover
+const outageWarnAfter = 5 * time.Second // longer than a failover
 
-	inFlightFirst = 3 // batches that are not full, until a round trip is known
-	inFlightLate  = 2 // and while the oldest is late
-)
-
-// window has a producer's batches in their order, and decides which may leave when (docs/decisions/0043).
+// window keeps a producer's batches in order (docs/decisions/0043). It asks [pipelining] when the next may leave.
 //
 // The oldest batch is sent like any call, with retries. Each later one names the one before it and gets one attempt. If
 // that fails it waits for another, so only the oldest is ever given up, and batches end in their order.
@@ -42,16 +35,14 @@ type window struct {
 	underWay  int           // batches
 	stopCause error         // once it is set, no batch leaves
 
-	limit       int        // how many of the oldest batches may leave; 1 after a failed attempt, and then it grows
+	policy pipelining
+	turn   *time.Timer // ends the delay that the policy has asked for
+	stall  *time.Timer // runs while batches are under way
+
 	aloneUntil  time.Time  // before which no batch names another, because the server has refused that
 	lastSession keySession // of the batch that has ended last, which the oldest may have named
 	lastBytes   int        // of the batch that has left last
 	lastCount   int        // its messages
-	leftAt      time.Time  // and when it left
-	roundTrip   time.Duration
-	fastest     time.Duration // of the recent round trips; zero until one is known
-	slowed      int           // by so many, the limit is lower for a batch that is not full
-	turn        *time.Timer
 
 	outage    outage
 	refusedAt time.Time // passed from one oldest batch to the next, or each would wait for the retry time again
@@ -103,11 +94,7 @@ func (w *window) full(batches, failed []*batch) bool {
 func (w *window) advance() {
 	for len(w.batches) > 0 {
 		if b := w.batches[0]; b.state == batchStored {
-			if w.isSlow(b) {
-				w.limit = max(w.limit/2, 1)
-			} else {
-				w.limit = min(w.limit+1, w.options.InFlight)
-			}
+			w.policy.stored(time.Since(b.leftAt))
 			if w.stored == b.first {
 				w.stored += uint64(b.count)
 			}
@@ -128,21 +115,12 @@ func (w *window) sendAllowed() {
 		w.turn.Stop()
 	}
 	var before *batch
-	for i, b := range w.batches[:min(w.limit, len(w.batches))] {
+	for i, b := range w.batches[:min(w.policy.limit, len(w.batches))] {
 		if w.stopCause != nil || (before != nil && (before.session.key == "" || time.Now().Before(w.aloneUntil))) {
 			return
 		}
 		if b.state == batchWaiting {
-			mayFill := before != nil && !b.sealed && b == w.batches[len(w.batches)-1]
-			if (before != nil && w.isSlow(w.batches[0])) || (mayFill && i >= w.unfilledLimit(before)) {
-				return
-			}
-			turn := w.leftAt.Add(max(turnMin, w.roundTrip/time.Duration(w.options.InFlight)))
-			if wait := time.Until(turn); mayFill && wait > 0 {
-				w.turn = time.AfterFunc(wait, func() { w.locked(w.sendAllowed) })
-				return
-			}
-			if mayFill && w.client.savesRequests(w.topic, w.confirmed) {
+			if mayFill := before != nil && !b.sealed && i == len(w.batches)-1; mayFill && w.holdsBack(i) {
 				return
 			}
 			w.send(b, before)
@@ -151,27 +129,30 @@ func (w *window) sendAllowed() {
 	}
 }
 
-// unfilledLimit is the limit for a batch that is not full. Sending it early only helps while the server keeps up.
-func (w *window) unfilledLimit(before *batch) int {
-	limit := w.options.InFlight - w.slowed
-	switch {
-	case before.lineBytes > w.options.BatchBytes/2: // The end of a burst would wait for a whole round trip.
-	case w.fastest == 0:
-		return min(limit, inFlightFirst)
-	case time.Since(w.batches[0].leftAt) > 2*w.fastest:
-		return min(limit, inFlightLate)
+// holdsBack reports whether the batch at this index, which is not full, should go on filling.
+func (w *window) holdsBack(i int) bool {
+	bytesBefore := w.batches[i-1].lineBytes
+	delay := w.policy.delay(time.Now(), i, w.batches[0].leftAt, bytesBefore)
+	if delay > 0 && delay != untilResponse {
+		w.turn = time.AfterFunc(delay, func() { w.locked(w.sendAllowed) })
 	}
-	return limit
+	mayAsk := w.confirmed && !w.policy.endsBurst(bytesBefore) // It would wait for the answer.
+	return delay > 0 || w.client.savesRequests(w.topic, mayAsk)
 }
 
-// slowAfter is longer than distance explains, so the server or the link is the bottleneck.
-func (w *window) slowAfter() time.Duration { return max(timeoutDefault, w.client.options.Timeout) / 10 }
-
-func (w *window) isSlow(b *batch) bool { return time.Since(b.leftAt) > w.slowAfter() }
+// watchForStall restarts the wait for the next response.
+func (w *window) watchForStall() {
+	if w.stall != nil {
+		w.stall.Stop()
+	}
+	if w.underWay > 0 {
+		w.stall = time.AfterFunc(w.policy.stallAfter(), func() { w.locked(w.stalled) })
+	}
+}
 
 // stalled frees the connections and the bandwidth of the later batches, which the oldest may be waiting for.
 func (w *window) stalled() {
-	if w.underWay > inFlightFirst {
+	if w.underWay > 0 { // The last may have returned while this waited for the lock.
 		w.callBackAfter(w.batches[0])
 	}
 }
@@ -188,11 +169,13 @@ func (w *window) send(b, before *batch) {
 	ctx, cancel := context.WithCancel(w.ctx)
 	b.state, b.callBack = batchUnderWay, cancel
 	w.underWay++
-	w.leftAt = time.Now()
-	b.leftAt = w.leftAt
+	b.leftAt = time.Now()
+	w.policy.sent(b.leftAt)
+	if before == nil {
+		w.watchForStall()
+	}
 	go func() {
 		defer cancel()
-		defer time.AfterFunc(2*w.slowAfter(), func() { w.locked(w.stalled) }).Stop()
 		var q *Request
 		w.locked(func() { q = w.request(b, after) }) // Only here, so that a burst of messages stays together.
 		began := time.Now()
@@ -201,6 +184,7 @@ func (w *window) send(b, before *batch) {
 			w.underWay--
 			b.ack, b.uncertainAt = a, q.uncertainAt
 			w.returned(b, q, time.Since(began), ctx.Err() != nil, err)
+			w.watchForStall()
 			w.advance()
 		})
 	}()
@@ -216,7 +200,7 @@ func (w *window) returned(b *batch, q *Request, took time.Duration, calledBack b
 	case err == nil:
 		b.state, w.confirmed = batchStored, w.confirmed || b.ack.Durable
 		if q.namesBatch() || w.outage.err == nil {
-			w.noteRoundTrip(took, !q.namesBatch())
+			w.policy.measured(took, !q.namesBatch())
 		}
 	case w.ctx.Err() != nil:
 		w.stop(err)
@@ -233,25 +217,9 @@ func (w *window) returned(b *batch, q *Request, took time.Duration, calledBack b
 	}
 }
 
-// noteRoundTrip is told how long a stored batch has taken. Twice the fastest shows that batches wait for each other at
-// the server, as when each takes a commit of its own. Then fewer and larger ones are stored sooner.
-func (w *window) noteRoundTrip(took time.Duration, leftAsOldest bool) {
-	w.roundTrip = took
-	if w.fastest == 0 || took < w.fastest {
-		w.fastest = took
-	} else if leftAsOldest { // It rises slowly, or a slow server would pass for a distant one.
-		w.fastest = min(took, w.fastest*9/8)
-	}
-	if took > 2*w.fastest {
-		w.slowed = min(w.slowed+1, w.options.InFlight-1)
-	} else {
-		w.slowed = max(w.slowed-1, 0)
-	}
-}
-
 // callBackAfter ends the attempts of the batches after b, which the server would hold in vain.
 func (w *window) callBackAfter(b *batch) {
-	w.limit = 1
+	w.policy.failed()
 	callBack(w.batches[slices.Index(w.batches, b)+1:])
 }
 

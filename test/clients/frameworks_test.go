@@ -151,7 +151,7 @@ func TestPythonInWholeProgramsAndOnTheWire(t *testing.T) {
 	begin(t)
 	_, env := serve(t)
 	start(t, env, python, "-W", "error", "-m", "unittest", "-v",
-		"test_loops", "test_process", "test_produce", "test_wire").finish()
+		"test_loops", "test_pipelining", "test_process", "test_produce", "test_wire").finish()
 }
 
 // A consumer reads the bytecode of its caller, which changes with each version of Python.

@@ -38,7 +38,7 @@ func start(t *testing.T, env []string, argv ...string) *program {
 	cmd.Dir = project
 	cmd.Stdout = p
 	cmd.Stderr = &p.log
-	cmd.Env = append(append(os.Environ(), "PYTHONUNBUFFERED=1", "AYDER_TOKEN=dev"), env...)
+	cmd.Env = append(append(os.Environ(), "PYTHONUNBUFFERED=1", "AYDER_TOKEN=dev", "AYDER_SRC="+root), env...)
 	testkit.Must(t, cmd.Start())
 	p.process = cmd.Process
 	p.run(cmd.Wait)

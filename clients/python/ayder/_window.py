@@ -1,4 +1,4 @@
-"""A producer's batches in their order, their bound, and which may leave when (docs/decisions/0043).
+"""A producer's batches in their order, and their bound (docs/decisions/0043). `Pipelining` times them.
 
 The oldest batch is sent like any call, with retries. Each later one names the one before it, and gets one attempt. If
 that fails it waits for another, so only the oldest is ever given up, and batches end in their order.
@@ -19,6 +19,7 @@ from ._classify import is_gateway_error
 from ._errors import AyderError, ClosedError, Failure, NotSentError, ServerError, UncertainError, log
 from ._fallback import Fallback
 from ._io import BackgroundTask, Changes, Exchanges, Signal
+from ._pipelining import Pipelining
 from ._rows import LINE_SIZE, Encoded
 from ._sessions import Session
 from ._transport import (
@@ -33,11 +34,8 @@ from ._transport import (
 )
 
 IN_FLIGHT_DEFAULT = 16
-IN_FLIGHT_FIRST = 3  # So many batches that are not full may leave until a round trip is known,
-IN_FLIGHT_LATE = 2  # and so many while the oldest is late.
 BATCH_BYTES_DEFAULT = 512 << 10
 BATCH_MESSAGES_MAX = 100_000  # This is the server's limit for a batch that is routed by key.
-TURN_SECONDS_MIN = 0.001  # Batches that are not full are this far apart, so that a near server gets large ones.
 OF_NAMING = ("unknown_parameter", "not_upgraded", "bad_parameter")  # A proxy may drop the session's header.
 OF_ONE_MESSAGE = ("bad_ndjson", "bad_key", "bad_message_header", "key_required", "needs_sealed")
 
@@ -90,14 +88,12 @@ class Window:
         self._refusals = Refusals()
         self._taken = self._ended = 0
         self._wake = Signal()
-        self._limit = settings.in_flight  # So many of the oldest batches may leave. It is 1 after a failed attempt.
+        self._policy = Pipelining(settings.in_flight, settings.batch_bytes, transport.timeout)
         self._alone = Fallback()  # No batch names another, because the server has refused that.
         self._last_session: Session | None = None  # The oldest batch may have named its call.
-        self._left_at = self._warned_at = -math.inf
-        self._round_trip = self._fastest = 0.0  # The second is of the recent ones, and zero until one is known.
-        self._slow_after = max(1, transport.timeout / 10)  # Distance does not explain a longer round trip.
+        self._stall_at = math.inf  # The next response is due by then.
+        self._warned_at = -math.inf
         self._confirmed = False  # The server has made a batch durable.
-        self._slowed = 0  # For a batch that is not full, the limit is lower by so many.
 
     # For senders
 
@@ -178,8 +174,7 @@ class Window:
         while self.batches or (self.causes and self.queued):
             oldest = self.batches[0] if self.batches else self._cut()
             if oldest.state is State.STORED:
-                limit = self._limit // 2 if self._is_slow(oldest) else self._limit + 1
-                self._limit = max(1, min(limit, self._settings.in_flight))
+                self._policy.stored(monotonic() - oldest.left_at)
                 self.stored += 0 if self._has_failed else oldest.count
                 self._end(oldest)
             elif (oldest.state is State.FAILED or self.causes) and not self._under_way():
@@ -193,47 +188,38 @@ class Window:
     def _send_allowed(self, exchanges: Exchanges) -> float:
         """Lets the batches leave that may, and returns the seconds until the next turn."""
         before: Batch | None = None
-        for index in range(self._limit):
-            if self.causes or (before and (not before.key or self._alone.active or self._is_slow(self.batches[0]))):
+        for index in range(self._policy.limit):
+            if self.causes or (before and (not before.key or self._alone.active)):
                 break
             if index == len(self.batches):
                 self._wake_at = 0  # Senders append first and look at this second, so this does the reverse.
                 if not self.queued:
                     break
                 self._wake_at = self._taken + self._settings.batch_bytes
-                wait = self._left_at + max(TURN_SECONDS_MIN, self._round_trip / self._settings.in_flight) - monotonic()
                 may_fill = before and self.accepted - self._taken < self._settings.batch_bytes
-                if may_fill and index >= self._unfilled_limit():
-                    break
-                if may_fill and wait > 0:
-                    return wait
-                if may_fill and self._transport.quota.saves_requests(self._settings.topic, self._confirmed):
-                    break
+                if may_fill and (delay := self._delay()):
+                    return delay
                 self._cut()
             if (batch := self.batches[index]).state is State.WAITING:
                 self._send(exchanges, batch, before.key if before else None)
             before = batch
         return math.inf
 
-    def _unfilled_limit(self) -> int:
-        """Is the limit for a batch that is not full. Sending it early only helps while the server keeps up."""
-        limit = self._settings.in_flight - self._slowed
-        if self.batches[-1].size > self._settings.batch_bytes / 2:
-            return limit  # The end of a burst would wait for a whole round trip.
-        if not self._fastest:
-            return min(limit, IN_FLIGHT_FIRST)
-        return min(limit, IN_FLIGHT_LATE) if monotonic() - self.batches[0].left_at > 2 * self._fastest else limit
-
-    def _is_slow(self, batch: Batch) -> bool:
-        return monotonic() - batch.left_at > self._slow_after
+    def _delay(self) -> float:
+        """Returns how much longer the queued messages should wait, which do not fill a batch."""
+        batches = self.batches
+        if delay := self._policy.delay(monotonic(), len(batches), batches[0].left_at, batches[-1].size):
+            return delay
+        may_ask = self._confirmed and not self._policy.ends_burst(batches[-1].size)  # It would wait for the answer.
+        return math.inf if self._transport.quota.saves_requests(self._settings.topic, may_ask) else 0
 
     def _check_stall(self) -> float:
         """Frees the connections and the bandwidth of the later batches, which a stalled oldest may be waiting for.
 
         It returns the seconds until the next check.
         """
-        if len(self._under_way()) > IN_FLIGHT_FIRST:
-            if (left := self.batches[0].left_at + 2 * self._slow_after - monotonic()) > 0:
+        if self._under_way():
+            if (left := self._stall_at - monotonic()) > 0:
                 return left
             self._call_back_after(self.batches[0])
         return math.inf
@@ -259,8 +245,10 @@ class Window:
         if not batch.key and (after or topic not in self._transport.rocket_topics):
             batch.session = batch.session or self._transport.sessions.take()
             batch.key = batch.session.next_key()
-        batch.state, batch.call_back, self._left_at = State.UNDER_WAY, Signal(), monotonic()
-        batch.left_at = self._left_at
+        batch.state, batch.call_back, batch.left_at = State.UNDER_WAY, Signal(), monotonic()
+        self._policy.sent(batch.left_at)
+        if not after:
+            self._stall_at = batch.left_at + self._policy.stall_after
         bytes_max = self._settings.batch_bytes if batch.count > 1 else math.inf
         call = self._transport.produce_call(topic, self._settings.partition, batch.body, bytes_max=bytes_max)
         call.query |= {"idempotency_key": batch.key, "after": after}
@@ -289,6 +277,7 @@ class Window:
             self._stopped.forget(call_back.set)
         if batch.state is State.UNDER_WAY:  # Otherwise the window was aborted.
             self._returned(batch, call.single_attempt, monotonic() - began, error)
+            self._stall_at = monotonic() + self._policy.stall_after
             self._wake.set()
 
     def _returned(self, batch: Batch, named: bool, seconds: float, error: Exception | None) -> None:
@@ -296,8 +285,7 @@ class Window:
         batch.state = State.WAITING
         if not error:
             batch.state = State.STORED
-            if named or not self.outage:
-                self._note_round_trip(seconds, named)
+            self._note_round_trip(seconds, named)
         elif not batch.call_back.is_set:
             self._call_back_after(batch)
             if not named:
@@ -308,11 +296,8 @@ class Window:
                 self._transport.quota.note(True)
 
     def _note_round_trip(self, seconds: float, named: bool) -> None:
-        """Twice the fastest shows that batches wait for each other at the server. Fewer are then stored sooner."""
-        rise = 1 if named else 9 / 8  # With a faster one, a slow server would pass for a distant one.
-        self._round_trip, self._fastest = seconds, min(self._fastest * rise or seconds, seconds)
-        slowed = self._slowed + (1 if seconds > 2 * self._fastest else -1)
-        self._slowed = max(0, min(slowed, self._settings.in_flight - 1))
+        if named or not self.outage:  # Otherwise the time includes retries.
+            self._policy.measured(seconds, sent_as_oldest=not named)
 
     def _attempt_failed(self, oldest: Batch, error: AyderError) -> None:
         async def warn() -> None:
@@ -331,7 +316,7 @@ class Window:
 
     def _call_back_after(self, batch: Batch) -> None:
         """Ends the attempts of the later batches, which the server would hold in vain."""
-        self._limit = 1
+        self._policy.failed()
         for later in self._under_way():
             if later.start > batch.start:
                 later.call_back.set()

@@ -737,10 +737,20 @@ class ProducerTest(Scripted):
         for batch in self.send_each(self.client.producer("t", batch_bytes=LINE_BYTES + 1), "abcd"):
             batch.answer()
 
+    def test_the_end_of_a_burst_waits_for_no_question_about_the_quota(self) -> None:
+        producer = self.client.producer("t", batch_bytes=LINE_BYTES + 1)
+        a, b = self.send_each(producer, "ab")
+        a.answer(durable=True)
+        while producer._sender._producing.window.stored == 0:
+            time.sleep(0.001)
+        [c] = self.send_each(producer, "c")
+        b.answer()
+        self.assertEqual(c.answer().values, "c")
+
     def test_a_stalled_pipeline_is_called_back(self) -> None:
         producer = self.client.producer("t", batch_bytes=LINE_BYTES)
         a, b, *_ = self.send_each(producer, "abcde")
-        with patch("ayder._window.monotonic", lambda: time.monotonic() + 60):
+        with patch("ayder._pipelining.Pipelining.stall_after", 0):
             a.answer()
             window = producer._sender._producing.window
             while len(window._under_way()) > 1:

@@ -4,16 +4,10 @@ import { hasStatus, isGatewayError } from "./classify.js";
 import { timerMsMax } from "./deadline.js";
 import { hasCode, refusalIn, toError, UnavailableError, UncertainError } from "./errors.js";
 import { Fallback } from "./fallback.js";
+import { Pipelining } from "./pipelining.js";
 import type { Row } from "./rows.js";
 import { Session } from "./sessions.js";
 import { isTooOld, momentNow, outageWarnAfterMs, type Refusals, warnEveryMs } from "./transport.js";
-
-/** Batches that are not full are at least this far apart, so that a near server gets large ones. */
-const turnMsMin = 1;
-/** So many batches that are not full may leave until a round trip is known. */
-const inFlightFirst = 3;
-/** So many may leave while the oldest is late. */
-const inFlightLate = 2;
 
 export interface WindowOptions {
   topic: string;
@@ -58,7 +52,7 @@ function mayConcernOneMessage(error: unknown): boolean {
 }
 
 /**
- * Has a producer's batches in their order, and decides which may leave when (docs/decisions/0043).
+ * Keeps a producer's batches in order (docs/decisions/0043). It asks `Pipelining` when the next may leave.
  *
  * The oldest batch is sent like any call, with retries. Each later one names the one before it and gets one attempt. If
  * that fails it waits for another, so only the oldest is ever given up, and batches end in their order.
@@ -82,26 +76,18 @@ export class Window {
   #isReporting = false;
   #underWay = 0;
 
-  /** So many of the oldest batches may leave. It is 1 after a failed attempt, and then it grows. */
-  #limit: number;
-  readonly #limitMax: number;
+  readonly #policy: Pipelining;
   /** No batch names another, because the server has refused that. */
   readonly #alone = new Fallback();
   /** It is that of the batch that has ended last, which the oldest may have named. */
   #lastSession?: Session;
-  /** The last batch has left at this time. */
-  #leftAt = -Infinity;
-  #roundTripMs = 0;
-  /** It is the shortest of the recent round trips, and zero until one is known. */
-  #fastestMs = 0;
-  /** Distance does not explain a longer round trip. */
-  readonly #slowAfterMs: number;
   /** The server has made a batch durable. */
   #isConfirmed = false;
   readonly #refusals: Refusals = {};
-  /** By so many, the limit is lower for a batch that is not full. */
-  #slowed = 0;
+  /** It ends the delay that the policy has asked for. */
   #turn?: ReturnType<typeof setTimeout>;
+  /** It runs while batches are under way. */
+  #stall?: ReturnType<typeof setTimeout>;
 
   /** The attempts of the oldest batch have failed from this time on. */
   #failingSince?: number;
@@ -112,8 +98,8 @@ export class Window {
     readonly options: WindowOptions,
     readonly listener: Listener,
   ) {
-    this.#limit = this.#limitMax = mayLackConnections() ? 1 : options.inFlight;
-    this.#slowAfterMs = Math.max(1000, Math.min(appender.transport.timeoutMs, timerMsMax) / 10);
+    const timeoutMs = Math.min(appender.transport.timeoutMs, timerMsMax);
+    this.#policy = new Pipelining(mayLackConnections() ? 1 : options.inFlight, options.batchBytes, timeoutMs);
   }
 
   /** So many messages are neither stored nor handed to the handler. */
@@ -167,8 +153,7 @@ export class Window {
   #advance(): void {
     for (let batch = this.#batches[0]; batch; batch = this.#batches[0]) {
       if (batch.state === "stored") {
-        const limit = this.#isSlow ? Math.floor(this.#limit / 2) : this.#limit + 1;
-        this.#limit = Math.max(1, Math.min(limit, this.#limitMax));
+        this.#policy.stored(performance.now() - batch.leftAt);
         if (!this.#hasFailed) this.stored += batch.count;
         this.#end(batch);
       } else if (this.#underWay === 0 && (batch.state === "failed" || this.stopCause)) this.#resolve(batch);
@@ -180,56 +165,44 @@ export class Window {
   }
 
   /** Lets the waiting batches leave that may. */
-  #sendAllowed(): void {
+  #sendAllowed(isTurn = false): void {
     clearTimeout(this.#turn);
     let before: Batch | undefined;
     // The question for the quota takes a connection too.
-    const limit = Math.max(1, Math.min(this.#limit, this.#limitMax - Number(this.appender.quota.isAsking)));
-    for (const [index, batch] of this.#batches.slice(0, limit).entries()) {
+    const connections = this.#policy.inFlightMax - Number(this.appender.quota.isAsking);
+    const limit = Math.max(1, Math.min(this.#policy.limit, connections));
+    for (const batch of this.#batches.slice(0, limit)) {
       if (this.stopCause || (before && (!before.session || this.#alone.isActive))) return;
       if (batch.state === "waiting") {
-        const mayFill = before && !batch.isSealed && batch === this.#batches.at(-1);
-        if ((before && this.#isSlow) || (mayFill && index >= this.#unfilledLimit)) return;
-        const turnMs = Math.max(turnMsMin, this.#roundTripMs / this.options.inFlight);
-        const waitMs = this.listener.hasMore() ? turnMs : this.#leftAt + turnMs - performance.now();
-        if (mayFill && waitMs > 0) {
-          this.#turn = setTimeout(() => this.#takeTurn(), waitMs);
-          return;
-        }
-        if (mayFill && this.appender.quota.savesRequests(this.options.topic, this.#isConfirmed)) return;
+        const mayFill = !batch.isSealed && batch === this.#batches.at(-1);
+        if (before && mayFill && this.#holdsBack(before, isTurn)) return;
         void this.#send(batch, before?.session?.key);
       }
       before = batch;
     }
   }
 
-  get #oldestAgeMs(): number {
-    return performance.now() - (this.#batches[0]?.leftAt ?? Infinity);
+  /** Tells whether the last batch, which is not full, should go on filling. */
+  #holdsBack(before: Batch, isTurn: boolean): boolean {
+    const [oldest = before] = this.#batches;
+    let delayMs = this.#policy.delayMs(performance.now(), this.#batches.length - 1, oldest.leftAt, before.bytes);
+    if (delayMs === Infinity) return true;
+    if (this.listener.hasMore()) delayMs = this.#policy.turnMs;
+    // A timer counts whole milliseconds. If it is a little early, another would be much too late.
+    else if (isTurn) delayMs = 0;
+    if (delayMs > 0) this.#turn = setTimeout(() => this.#sendAllowed(true), delayMs);
+    const mayAsk = this.#isConfirmed && !this.#policy.endsBurst(before.bytes); // It would wait for the answer.
+    return delayMs > 0 || this.appender.quota.savesRequests(this.options.topic, mayAsk);
   }
 
-  get #isSlow(): boolean {
-    return this.#oldestAgeMs > this.#slowAfterMs;
-  }
-
-  /** It is the limit for a batch that is not full. Sending that early only helps while the server keeps up. */
-  get #unfilledLimit(): number {
-    const limit = this.options.inFlight - this.#slowed;
-    // The end of a burst would wait for a whole round trip.
-    if ((this.#batches.at(-2)?.bytes ?? 0) > this.options.batchBytes / 2) return limit;
-    if (!this.#fastestMs) return Math.min(limit, inFlightFirst);
-    return this.#oldestAgeMs > 2 * this.#fastestMs ? Math.min(limit, inFlightLate) : limit;
-  }
-
-  /** Frees the connections and the bandwidth of the later batches, which the oldest may be waiting for. */
-  #stalled(): void {
-    const [oldest] = this.#batches;
-    if (oldest && this.#underWay > inFlightFirst) this.#callBackAfter(oldest);
-  }
-
-  /** A timer counts whole milliseconds. If it is a little early, another would be much too late. */
-  #takeTurn(): void {
-    this.#leftAt = -Infinity;
-    this.#sendAllowed();
+  /**
+   * Restarts the wait for the next response. A stall frees the connections and the bandwidth of the later batches,
+   * which the oldest may be waiting for.
+   */
+  #watchForStall(): void {
+    clearTimeout(this.#stall);
+    if (this.#underWay === 0) return;
+    this.#stall = setTimeout(() => this.#callBackAfter(this.#batches[0] as Batch), this.#policy.stallAfterMs);
   }
 
   /** `after` is the key of the batch before it, unless it is the oldest. */
@@ -241,35 +214,24 @@ export class Window {
     batch.state = "under way";
     this.#underWay++;
     const leftAt = performance.now();
-    this.#leftAt = batch.leftAt = leftAt;
-    const stall = setTimeout(() => this.#stalled(), 2 * this.#slowAfterMs);
+    batch.leftAt = leftAt;
+    this.#policy.sent(leftAt);
+    if (!after) this.#watchForStall();
     await undefined; // Calls that follow each other without waiting share a batch.
     batch.isSealed = true;
     try {
       batch.stored = await this.#store(batch, after, signal);
       batch.state = "stored";
       this.#isConfirmed ||= Boolean(batch.stored.durable);
-      if (after || this.#failingSince === undefined) this.#noteRoundTrip(performance.now() - leftAt, !after);
+      if (after || this.#failingSince === undefined) this.#policy.measured(performance.now() - leftAt, !after);
     } catch (error) {
       batch.state = "waiting";
       if (!signal.aborted) this.#noteFailure(batch, after, toError(error));
     }
-    clearTimeout(stall);
     batch.callBack = undefined;
     this.#underWay--;
+    this.#watchForStall();
     this.#advance();
-  }
-
-  /**
-   * Is told how long a stored batch has taken. Twice the fastest shows that batches wait for each other at the server,
-   * as when each takes a commit of its own. Then fewer and larger ones are stored sooner.
-   */
-  #noteRoundTrip(ms: number, hasLeftAsOldest: boolean): void {
-    this.#roundTripMs = ms;
-    const rise = hasLeftAsOldest ? 9 / 8 : 1; // With a faster one, a slow server would pass for a distant one.
-    this.#fastestMs = Math.min(this.#fastestMs * rise || ms, ms);
-    if (ms > 2 * this.#fastestMs) this.#slowed = Math.min(this.#slowed + 1, this.options.inFlight - 1);
-    else this.#slowed = Math.max(this.#slowed - 1, 0);
   }
 
   /** Unless the batch names another, this goes on through an outage. */
@@ -310,7 +272,7 @@ export class Window {
 
   /** Ends the attempts of the later batches, which the server would hold in vain. */
   #callBackAfter(batch: Batch): void {
-    this.#limit = 1;
+    this.#policy.failed();
     for (const later of this.#batches.slice(this.#batches.indexOf(batch) + 1)) later.callBack?.abort();
   }
 

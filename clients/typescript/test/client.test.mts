@@ -24,6 +24,7 @@ import {
   UncertainError,
 } from "ayder";
 import "./formats.test.mjs";
+import "./pipelining.test.mjs";
 import "./produce.test.mjs";
 import "./tokens.test.mjs";
 

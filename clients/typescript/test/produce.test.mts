@@ -512,6 +512,21 @@ test("a lasting gateway error warns, and then ends a consumer as itself", async 
   assert.match(warnings.join(), /still waiting/);
 });
 
+test("the end of a burst waits for no question about the quota", async () => {
+  const { own, attempts, arrived, answer } = held();
+  const producer = own.producer("t", { batchBytes: twoLines - 1 });
+  const first = await producer.submit("a");
+  await Promise.all([producer.send("b"), arrived(2)]);
+  await answer(0, () => Response.json({ partition: 0, first_offset: 0, batch_id: 1, sealed: true, durable: true }));
+  await first.wait();
+  await Promise.all([producer.send("c"), arrived(3)]);
+  assert.deepEqual(
+    attempts.map(({ body }) => body !== ""),
+    [true, true, true],
+  );
+  await Promise.all([producer.close(), answer(1), answer(2)]);
+});
+
 test("a stalled pipeline is called back", async (t) => {
   const timers = t.mock.method(globalThis, "setTimeout");
   const { own, attempts, arrived, answer } = held();
