@@ -52,6 +52,7 @@ class Consuming:
         self.loop: Loop | None = None  # The member serves it.
         self._closed = False  # Any thread sets it.
         self._borrowed = False  # The request that follows is not the loop's own, but comes from its body.
+        self._commit_dropped = False  # A commit has waited in vain for an outer loop to ask again.
         self._stuck_at: tuple[Place, int] | None = None
         self._stuck_loops = 0
         self._was_cancelled = False  # That is a normal way to stop, unless another loop follows.
@@ -97,9 +98,13 @@ class Consuming:
     async def begin_inner(self, outer: Loop, loop: Loop) -> list[Any]:
         """Returns what an inner loop repeats. If it goes on instead, nobody may have handled the current record."""
         again = await self._left_by_inner(outer, None if loop.of_next else loop)
-        if self._member and not (again or loop.of_next or outer.ended.is_set):
-            self._member.hold()
-        return again
+        if again or loop.of_next or outer.ended.is_set or not self._member:
+            return again
+        if self._commit_dropped:  # Another hold would end in the same way, so the program would never make progress.
+            self._commit_dropped = False
+            return await self._repeat(self._member)
+        self._member.hold()
+        return []
 
     def borrow(self, outer: Loop) -> Any:
         """Returns the iterator of an outer loop, for one request from its body."""
@@ -117,6 +122,9 @@ class Consuming:
         is_retry = new and (new.retries_inner or not inner.iterator())
         if not (is_retry or (self._group.auto_done and inner.may_have_been_caught())):
             return []
+        return await self._repeat(member)
+
+    async def _repeat(self, member: Member) -> list[Any]:
         await member.fetch_commits()
         if not (records := member.unfinished()):
             return []
@@ -136,7 +144,7 @@ class Consuming:
                 await last.fetch_commits()
             if self.loop is not before:  # Another loop has begun meanwhile.
                 return await self._begin(loop)
-            taken_over = self._take_over(last, before, loop)
+            taken_over, self._commit_dropped = self._take_over(last, before, loop), last.has_deferred_commit()
             if self._group.auto_commit and self._group.auto_done and (self._stuck_loops > 1 or before.used_up):
                 loop.watched_slice = self._find_slice(loop)
             if taken_over:
@@ -145,7 +153,7 @@ class Consuming:
             await last.close()
             if self._member is not last:
                 return await self._begin(loop)
-        if self._closed or self._transport.closing.is_set or (last and last.at_end):
+        if self._closed or self._transport.closing.is_set or (last and last.at_end and not self._commit_dropped):
             return None
         member = Member(self._transport, self._group, loop, last.ends() if last and self._is_next_chunk(loop) else {})
         self._member, self.loop = member, loop

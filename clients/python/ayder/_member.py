@@ -465,6 +465,9 @@ class Member:
     def is_holding(self) -> bool:
         return bool(self._progress.held())
 
+    def has_deferred_commit(self) -> bool:
+        return self._progress.has_deferred()
+
     async def release(self) -> None:
         """Ends the hold, and makes the program's commit that has waited for that."""
         self._held_at = math.inf

@@ -113,6 +113,10 @@ class Progress:
             allowed = {place: self._held.get(place, offset) for place, offset in offsets.items()}
             return {place: offset for place, offset in allowed.items() if offset.offset > self._in(place).committed}
 
+    def has_deferred(self) -> bool:
+        with self._lock:
+            return bool(self._deferred)
+
     def release(self) -> Offsets:
         """Ends the hold, and returns the commit that was deferred."""
         with self._lock:

@@ -562,6 +562,33 @@ class LoopsTest(unittest.TestCase):
                         records.commit()
             self.assertEqual(self.rest(group), "")
 
+    def test_a_program_that_commits_and_never_returns_to_its_outer_loop_reaches_the_end(self) -> None:
+        def chunk_of(records: Iterable[ayder.Record]) -> list[ayder.Record]:
+            for first in records:
+                return [first, *islice(records, 2)]
+            return []
+
+        for options in ({}, MANUAL):
+            for skipped, want in ((0, "abcaabcdeccdefeef"), (1, "bcabdecdfef")):  # 1 only looks at the first.
+                p = Program(self.client, "")
+                with self.subTest(skipped, **options), self.assertLogs("ayder", "WARNING"):
+                    with self.consume(p.group, **options) as records:
+                        for _ in range(PASSES):
+                            p.each(chunk_of(records)[skipped:])
+                            records.commit()
+                    self.assertEqual((p.handled, self.rest(p.group)), (want, ""))
+
+    def test_a_chunk_of_nested_loops_comes_again_whole_however_often_it_fails(self) -> None:
+        p = Program(self.client, "")
+        with self.assertLogs("ayder", "WARNING"), self.consume(p.group) as records:
+            for attempt in range(PASSES):
+                for first in records:
+                    chunk = [first, *islice(records, 2)]
+                    if attempt < PASSES - 1:
+                        break
+                    p.each(chunk)
+        self.assertEqual(p.handled, VALUES)
+
     def test_a_record_that_is_committed_first_holds_nothing_back(self) -> None:
         with self.assertNoLogs("ayder", "WARNING"), self.consume(self.topic) as records:
             for _ in records:
