@@ -14,16 +14,19 @@ const rolePattern = `(view|group|read|write|admin)`
 // grantRoles are the roles that begin a grant, in any case.
 const grantRoles = `(?i:` + rolePattern + `(\+` + rolePattern + `)*)`
 
-// wordsPattern is up to three words, as in expires_at or notValidAfter.
-const wordsPattern = `([A-Z]?[a-z]{1,15}(([_-][A-Z]?[a-z]{1,15}){0,2}|([A-Z][a-z]{1,15}){1,2})|` +
-	`[A-Z]{1,15}([_-][A-Z]{1,15}){0,2})`
+// wordPattern is a word, which may have a number as in oauth2 or k8s.
+const wordPattern = `([A-Z]?[a-z]{1,15}|[A-Z]{1,15}|[A-Za-z]{1,8}\d{1,3}[a-z]?)`
+
+// wordsPattern is up to three words, as in expires_at, notValidAfter, issuerURL or OIDCIssuer.
+const wordsPattern = `(` + wordPattern + `([_-]` + wordPattern + `){0,2}|` +
+	`[A-Z]{0,5}[a-z]{1,15}([A-Z][a-z]{1,15})?([A-Z][a-z]{1,15}|[A-Z]{2,4})?)`
 
 // optionName is what somebody may take for the name of an option: words, or a typo that is too short for a secret.
 // Any other text in its place is the random part of a secret, as in SECRET:2030-01-31.
 const optionName = `(` + wordsPattern + `\d?|[\w-]{1,8})`
 
-// moreOptions ends an option, or goes on to the next option or grant.
-const moreOptions = `(\W*$|[;,]+(` + wordsPattern + `([=:]|$)|` + grantRoles + `\b))`
+// moreOptions ends an option, or goes on to the next option, grant or topic.
+const moreOptions = `(\W*$|[;,]+(` + optionName + `([=:.]|$)|` + grantRoles + `\b))`
 
 var (
 	// fragment matches no base64, which has an equals sign only at its end.
