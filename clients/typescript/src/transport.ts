@@ -71,7 +71,7 @@ export interface ClientOptions {
    * AYDER_PLAIN_TEXT=1 in the environment. Otherwise the client falls back to that when the binary form fails.
    */
   plainText?: boolean;
-  /** Replaces the global one: for proxies, certificates or tracing. */
+  /** Replaces the global one: for proxies, certificates or tracing. In Node, that makes produces and polls slower. */
   fetch?: typeof fetch;
 }
 
