@@ -30,6 +30,11 @@ SKIPS = (
     "group %s continues after an islice that is not committed, or it might never make progress. If the work on such "
     "a chunk fails, the chunk is skipped. Read with batches(), which repeats a failed batch"
 )
+OUTER_LEFT = (
+    "group %s: the last outer loop ended after an inner one, so this inner loop begins with the outer record, or the "
+    "program might never make progress. If the work on such a chunk fails, only its last record comes again. Read with "
+    "batches(), which repeats a failed batch"
+)
 LEFT = (
     "group %s: the member left between two loops, so another member may have repeated what was not yet committed. "
     "Read with batches(), which keeps the member in its group"
@@ -52,7 +57,7 @@ class Consuming:
         self.loop: Loop | None = None  # The member serves it.
         self._closed = False  # Any thread sets it.
         self._borrowed = False  # The request that follows is not the loop's own, but comes from its body.
-        self._commit_dropped = False  # A commit has waited in vain for an outer loop to ask again.
+        self._hold_dropped = False  # The program leaves its outer loop on purpose, without asking again.
         self._stuck_at: tuple[Place, int] | None = None
         self._stuck_loops = 0
         self._was_cancelled = False  # That is a normal way to stop, unless another loop follows.
@@ -100,8 +105,9 @@ class Consuming:
         again = await self._left_by_inner(outer, None if loop.of_next else loop)
         if again or loop.of_next or outer.ended.is_set or not self._member:
             return again
-        if self._commit_dropped:  # Another hold would end in the same way, so the program would never make progress.
-            self._commit_dropped = False
+        if self._hold_dropped:  # Another hold would end in the same way, so the program would never make progress.
+            self._hold_dropped = False
+            self._warn_once(OUTER_LEFT)
             return await self._repeat(self._member)
         self._member.hold()
         return []
@@ -144,7 +150,8 @@ class Consuming:
                 await last.fetch_commits()
             if self.loop is not before:  # Another loop has begun meanwhile.
                 return await self._begin(loop)
-            taken_over, self._commit_dropped = self._take_over(last, before, loop), last.has_deferred_commit()
+            taken_over = self._take_over(last, before, loop)
+            self._hold_dropped = last.has_deferred_commit() or (last.is_holding() and self._stuck_loops > 1)
             if self._group.auto_commit and self._group.auto_done and (self._stuck_loops > 1 or before.used_up):
                 loop.watched_slice = self._find_slice(loop)
             if taken_over:
@@ -153,7 +160,7 @@ class Consuming:
             await last.close()
             if self._member is not last:
                 return await self._begin(loop)
-        if self._closed or self._transport.closing.is_set or (last and last.at_end and not self._commit_dropped):
+        if self._closed or self._transport.closing.is_set or (last and last.at_end and not self._hold_dropped):
             return None
         member = Member(self._transport, self._group, loop, last.ends() if last and self._is_next_chunk(loop) else {})
         self._member, self.loop = member, loop

@@ -562,7 +562,7 @@ class LoopsTest(unittest.TestCase):
                         records.commit()
             self.assertEqual(self.rest(group), "")
 
-    def test_a_program_that_commits_and_never_returns_to_its_outer_loop_reaches_the_end(self) -> None:
+    def test_a_program_that_never_returns_to_its_outer_loop_reaches_the_end(self) -> None:
         def chunk_of(records: Iterable[ayder.Record]) -> list[ayder.Record]:
             for first in records:
                 return [first, *islice(records, 2)]
@@ -578,13 +578,21 @@ class LoopsTest(unittest.TestCase):
                             records.commit()
                     self.assertEqual((p.handled, self.rest(p.group)), (want, ""))
 
-    def test_a_chunk_of_nested_loops_comes_again_whole_however_often_it_fails(self) -> None:
+        with self.subTest("no commit"), self.assertLogs("ayder", "WARNING") as logs:
+            p = Program(self.client, "")
+            with self.consume(p.group) as records:
+                for _ in range(2 * PASSES):
+                    p.each(chunk_of(records))
+            self.assertEqual("".join(dict.fromkeys(p.handled)), VALUES)
+        self.assertIn("only its last record comes again", str(logs.output))
+
+    def test_a_chunk_of_nested_loops_comes_again_whole_after_it_has_failed(self) -> None:
         p = Program(self.client, "")
         with self.assertLogs("ayder", "WARNING"), self.consume(p.group) as records:
-            for attempt in range(PASSES):
+            for fails in (True, False):
                 for first in records:
                     chunk = [first, *islice(records, 2)]
-                    if attempt < PASSES - 1:
+                    if fails:
                         break
                     p.each(chunk)
         self.assertEqual(p.handled, VALUES)
