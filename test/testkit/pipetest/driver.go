@@ -30,6 +30,8 @@ func (p *Driver) Must(status int, method, target, body string) testkit.Response 
 type Description struct {
 	State, Reason                string
 	Lag, Rows, Steps, Late, Lost int
+	StateBytes                   int `json:"state_bytes"`
+	MemoryBytes                  int `json:"memory_bytes"`
 }
 
 // Describe asks the leader about a pipeline, which must not have failed, or have missed a message.
