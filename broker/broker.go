@@ -233,10 +233,15 @@ func postAll(loops []*Loop, f func(*Loop)) {
 
 // collect runs take on each owner, and calls done with the results on a goroutine. It waits for loops that have yet to
 // start, and never calls done if they are stopping.
+//
+// The catalogue's shard comes last. The others leave out what they see as deleted, even if they have yet to apply
+// earlier frames about it, and a replay can skip these only if the checkpoint has that deletion.
 func collect[T any](b *Broker, take func(*Loop) T, done func([]T)) {
 	go func() {
 		all := make([]T, len(b.owners))
-		if b.awaitStart() && b.allRunning() && b.onLoops(b.owners, func(l *Loop) { all[l.index] = take(l) }) {
+		one := func(l *Loop) { all[l.index] = take(l) }
+		catalogue, others := b.owners[:engine.CatalogueShard+1], b.owners[engine.CatalogueShard+1:]
+		if b.awaitStart() && b.allRunning() && b.onLoops(others, one) && b.onLoops(catalogue, one) {
 			done(all)
 		}
 	}()
