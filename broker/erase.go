@@ -130,7 +130,8 @@ func (b *Broker) Retained() (r Retained, err error) {
 			continue
 		}
 		ofEarlierText := spec.Revision > 0 && b.Engine().HoldsState(p)
-		if plan, err := eval.ReadPlan(spec.Text); err != nil || plan.Remembers() || ofEarlierText {
+		plan, err := eval.ReadPlan(spec.Text)
+		if err != nil || plan.Remembers() || ofEarlierText || b.Engine().HoldsDeleted(p) {
 			r.Pipelines = append(r.Pipelines, spec.Name)
 		}
 	}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"iter"
+	"slices"
 
 	"ayder/internal/codec"
 	"ayder/internal/record"
@@ -55,6 +56,19 @@ func (e *Engine) MayHaveReadDeleted(p *PipelineSpec) bool {
 		}
 	}
 	return false
+}
+
+// HoldsDeleted reports whether the log keeps deleted messages because a pipeline may have to replay them. Any goroutine
+// may ask.
+func (e *Engine) HoldsDeleted(p *Pipeline) bool {
+	t := e.positionTable(p)
+	if t == nil {
+		return false
+	}
+	return slices.ContainsFunc(t.snapshot().list(e.catalogue.topics(), true), func(at PipelinePosition) bool {
+		floor, _ := e.FloorOf(p.spec.streamOf(at))
+		return at.Saved < floor && floor <= at.Offset
+	})
 }
 
 // Deleted is how many names of deleted keys a bucket still has.

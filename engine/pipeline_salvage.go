@@ -1,7 +1,5 @@
 package engine
 
-import "ayder/internal/record"
-
 // preparePipeline also creates the topics that the pipeline names, or their ids would go to the next new topics.
 func (v *Salvager) preparePipeline(sec *section) error {
 	list := v.pipelines.now()
@@ -52,11 +50,7 @@ func (v *Salvager) discardUpTo(old *Pipeline, revision uint32) {
 func (v *Salvager) reserveForPipelines() error {
 	for _, p := range v.Pipelines() {
 		for _, at := range v.passed(p) {
-			s := record.Stream{Topic: p.spec.Inputs[at.Source].Topic, Partition: at.Partition}
-			if at.Topic != 0 {
-				s.Topic = at.Topic
-			}
-			if err := v.reserve(s, at.Offset); err != nil {
+			if err := v.reserve(p.spec.streamOf(at), at.Offset); err != nil {
 				return err
 			}
 		}

@@ -123,6 +123,11 @@ func (p *PipelineSpec) position(g *PipelineProgress, source uint8, topic, partit
 	return p.Inputs[source].start(topic, partition)
 }
 
+// streamOf is the partition that a position is in.
+func (p *PipelineSpec) streamOf(at PipelinePosition) record.Stream {
+	return record.Stream{Topic: cmp.Or(at.Topic, p.Inputs[at.Source].Topic), Partition: at.Partition}
+}
+
 func comparePositions(a, b PipelinePosition) int {
 	return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 }

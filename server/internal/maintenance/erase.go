@@ -220,7 +220,7 @@ func unerasedReason(err error) string {
 func (e *eraser) reportRetained(r broker.Retained) {
 	for _, name := range r.Pipelines {
 		e.reportKept("pipeline", name,
-			"its windows or its join may hold parts of deleted messages: delete the pipeline")
+			"its windows, its join or its last steps may hold parts of deleted messages: delete the pipeline")
 	}
 	named := 0
 	for path := range r.Streams {
