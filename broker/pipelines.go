@@ -160,6 +160,11 @@ func hasLostTopic(e *engine.Engine, spec *engine.PipelineSpec) bool {
 	return e.TopicByID(spec.Into.Topic) == nil || slices.ContainsFunc(spec.Inputs, gone)
 }
 
+// hasLostDeadTopic reports whether a pipeline's dead-letter topic was deleted. A new one of that name does not count.
+func hasLostDeadTopic(e *engine.Engine, spec *engine.PipelineSpec) bool {
+	return spec.DeadLetters.Topic != 0 && e.TopicByID(spec.DeadLetters.Topic) == nil
+}
+
 // DeletePipeline removes a pipeline. What it has written stays.
 func (c *Call) DeletePipeline(name string) error {
 	return c.write(Catalogue, func(l *Loop) (command, error) {

@@ -31,6 +31,9 @@ func (c *Call) ResumePipeline(name string, skipMessage bool) (*engine.Pipeline, 
 			return none, problem.Forbidden.With("to resume a pipeline, the token must be able to read its inputs")
 		case hasLostTopic(l.engine, p.Spec()):
 			return none, errLostTopic
+		case hasLostDeadTopic(l.engine, p.Spec()):
+			return none, problem.PipelineConflict.With("the pipeline's dead-letter topic was deleted; " +
+				"repeat its creation, or replace it")
 		case skipMessage && p.Spec().Paused:
 			return none, problem.PipelineConflict.With("pipeline %q is paused; resume it without skip_message", name)
 		}

@@ -26,9 +26,7 @@ func (r *pipelines) stopped() (all []StoppedPipeline) {
 	e := r.loop.engine
 	for id, p := range r.running {
 		if of := e.PipelineByID(id); of != nil && p.reason != "" && !of.Spec().Paused {
-			dead := of.Spec().DeadLetters.Topic
-			all = append(all,
-				StoppedPipeline{of, p.run(), hasLostTopic(e, of.Spec()), dead != 0 && e.TopicByID(dead) == nil})
+			all = append(all, StoppedPipeline{of, p.run(), hasLostTopic(e, of.Spec()), hasLostDeadTopic(e, of.Spec())})
 		}
 	}
 	return all

@@ -218,6 +218,10 @@ func (r *Executor) follow() error {
 		r.journaled = true
 	}
 	if spec.DeadLetters != before.DeadLetters {
+		// A pattern may have found the new topic first, and would then read its own letters without end.
+		if err := r.followTopics(); err != nil {
+			return err
+		}
 		r.dropPages()     // they may lack the headers
 		r.mustSave = true // or a replay would send the last letters to the new topic too
 	}

@@ -208,3 +208,24 @@ func TestTheDescriptionOfAPatternIsBounded(t *testing.T) {
 		`"positions_omitted":51`, `"ignored":[{"topic":"in.table","reason":"`)
 	c.awaitText("GET /broker/topics/in.z/move", "pipeline p reads it through a pattern")
 }
+
+func TestAPatternDoesNotReadADeadLetterTopicThatWasCreatedAgain(t *testing.T) {
+	_, c := startForPipelines(t, "in.a")
+	const p = " /broker/pipelines/p"
+	const create = `POST /broker/pipelines {"name":"p","into":"out","dead_letter_topic":"in.bad",` +
+		`"query":{"source":{"pattern":"in.*"}}}`
+	c.expect(201, create)
+	c.expect(200, "DELETE /broker/topics/in.bad")
+	c.expectText(409, "POST"+p+"/resume", "dead-letter topic was deleted")
+	c.expect(201, `POST /broker/topics {"name":"in.bad","partitions":1}`)
+	c.expect(200, "POST /broker/topics/in.a/produce {}")
+	c.awaitText("GET"+p, `"rows":1`)
+	c.expect(200, create)
+	c.expect(200, "POST"+p+"/resume")
+	c.expect(200, "POST /broker/topics/in.a/produce text")
+	c.awaitText("GET /broker/consume/in.bad/g/0", `"value":"text"`)
+	c.expect(200, "POST /broker/topics/in.a/produce {}")
+	c.awaitText("GET"+p, `"rows":2`)
+	c.expectText(200, "GET"+p, `"scanned":3,"skipped":1,`)
+	c.expectText(200, "GET"+p, `"lost":0,`)
+}
