@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"ayder/aof"
+	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
 	"ayder/raftlog"
@@ -26,12 +27,26 @@ func (c *Call) SetCompaction(name string, change func(*engine.Compaction) error)
 			return engine.TopicChange{}, err
 		}
 		if to.On && !t.Compacted() {
-			if err := c.broker.mayCompact(name); err != nil {
+			if err := cmp.Or(c.broker.mayCompact(name), c.checkUnseenPipelines(t)); err != nil {
 				return engine.TopicChange{}, err
 			}
 		}
 		return s.Catalogue().SetCompaction(b, []byte(name), to)
 	})
+}
+
+// checkUnseenPipelines refuses to compact the input of a pipeline that the token may not know of. The engine would
+// refuse it too, but with the pipeline's name.
+func (c *Call) checkUnseenPipelines(t *engine.Topic) error {
+	for _, p := range c.Engine.Pipelines() {
+		for source := range p.Spec().Inputs {
+			if reads, _ := c.Engine.PipelineReads(p.Spec(), source, t); reads && !c.CanSee(p) {
+				return problem.CompactionConflict.With(
+					"topic %q cannot be compacted: a pipeline needs all its messages", t.Name())
+			}
+		}
+	}
+	return nil
 }
 
 // mayCompact returns why compaction cannot be turned on for a topic, which need not exist yet. It runs on the

@@ -105,3 +105,17 @@ func TestAPipelineWhoseCreatorHasLostTheRightIsAProblem(t *testing.T) {
 	root.expect(200, "PUT /broker/pipelines/v.join"+join)
 	reported("paused, and taken over", "")
 }
+
+func TestARefusedCompactionNamesOnlyAPipelineThatTheTokenMayKnow(t *testing.T) {
+	t.Parallel()
+	s := servertest.Start(t, servertest.Options{Env: []string{"AYDER_BEARER_TOKENS=dev:tenant@read+write+admin/t."}})
+	root, tenant := connectWith(t, s.Addr, "dev"), connectWith(t, s.Addr, "tenant")
+	const compact = `POST /broker/topics/t.in/compaction {"compact":true}`
+	tenant.expect(201, `POST /broker/topics {"name":"t.in"}`)
+	root.expect(201, `POST /broker/pipelines {"name":"fraud","into":"out","query":{"source":{"pattern":"t.*"}}}`)
+	tenant.expectText(409, compact, "compacted: a pipeline needs all")
+	root.expectText(409, compact, "fraud")
+	root.expect(200, "DELETE /broker/pipelines/fraud")
+	tenant.expect(201, `POST /broker/pipelines {"name":"t.p","into":"t.out","query":{"source":{"topic":"t.in"}}}`)
+	tenant.expectText(409, compact, "t.p")
+}
