@@ -231,3 +231,13 @@ func TestClientReadsTheLastMessagesThroughAFollower(t *testing.T) {
 		return nil
 	})
 }
+
+func TestClientShowsAWatermarkAsATime(t *testing.T) {
+	u := newTypist(t)
+	u.pipe(`{"at":1700000000000}`, "produce t")
+	u.pipe(`{"name":"p","into":"u","query":{"source":{"topic":"t"},"window":{"size_ms":1000,"ts_field":"at"},`+
+		`"aggregate":{"measures":[{"op":"count"}]}}}`, "pipeline create -")
+	testkit.Eventually(t, "the watermark", func() bool {
+		return strings.Contains(u.terminal("pipeline describe p"), "2023-11-1")
+	})
+}

@@ -27,7 +27,8 @@ func readable(column, cell string) string {
 }
 
 func isMoment(column string) bool {
-	return column == "UNTIL_MS" || column == "EXPIRES_MS" || strings.HasPrefix(column, "LAST_")
+	return column == "UNTIL_MS" || column == "EXPIRES_MS" || column == "WATERMARK_MS" ||
+		strings.HasPrefix(column, "LAST_")
 }
 
 // timestamp rewrites a moment in milliseconds as one word that flags take. Any other cell stays as it is.
