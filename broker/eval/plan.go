@@ -193,7 +193,7 @@ func (p *Plan) CanKeep(env *Env, old *Plan) error {
 	}
 	if err != nil {
 		return problem.PipelineConflict.With(`the open windows cannot be kept: %v; `+
-			`to drop them without writing their rows, set open_windows to "discard"`, err)
+			`to drop them without writing their rows, set open_windows to "discard" (--discard-windows)`, err)
 	}
 	return nil
 }
