@@ -182,8 +182,12 @@ func (c *logClock) stamp() uint64 {
 	}
 }
 
-// resumeStamps has stamps go on from the log's time, after a restart.
-func (c *logClock) resumeStamps() { c.stamped.Store(c.now()) }
+// resumeStamps has stamps go on from the log's time, after a restart. The wall clock has no part in that: if it
+// is ahead for now, nothing was stamped with it yet.
+func (c *logClock) resumeStamps() {
+	_, steady := c.read()
+	c.stamped.Store(uint64(max(steady+c.ahead.Load(), 0)))
+}
 
 // followStamps makes stamps continue from those in another leader's frame. The frame's own time is only an upper bound:
 // once a clock has been ahead it stays ahead, long after the stamps have returned to the wall clock.

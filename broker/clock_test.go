@@ -32,6 +32,17 @@ func TestStampsWaitForAClockThatWasSetBack(t *testing.T) {
 	}
 }
 
+func TestStampsDoNotWaitForAClockThatWasAheadOnlyAtTheStart(t *testing.T) {
+	by := 30 * time.Second
+	c := logClock{source: clock.System{}, correction: func() time.Duration { return by }}
+	c.start(uint64(time.Now().UnixMilli()), ClockNotes{}, false)
+	c.resumeStamps()
+	by = 0
+	if stamp, now := c.stamp(), c.now(); stamp > now {
+		t.Errorf("messages get a time that is %d ms after their frame's", stamp-now)
+	}
+}
+
 // The window of an idempotency key begins with its write, not when the batch was opened.
 func TestAnIdempotencyKeyInAnOldBatchLastsItsWindow(t *testing.T) {
 	const window = time.Hour

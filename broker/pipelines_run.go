@@ -397,6 +397,9 @@ func (p *pipeline) writeStep(at *engine.Partition) (done bool) {
 		p.fail("its rows and state do not fit in a batch: " + problem.From(err).Message)
 		return true
 	}
+	if step.RecordsMs > 0 { // Followers take a later time than its frame's for a producer's, and would stamp before it.
+		l.broker.clock.passBeyond(step.RecordsMs - 1)
+	}
 	err = l.shard.Steps().Add(c.batch, at, &step.PipelineStep, step.Rows)
 	switch {
 	case errors.Is(err, engine.ErrPipelineState):

@@ -103,6 +103,35 @@ func TestNoMessageIsLateWhenTheClockGoesBack(t *testing.T) {
 	}
 }
 
+// A pipeline looks at a clock that is ahead for a moment, in which nothing is written. The stamps then stand still at
+// that time, and must do so after a restart too.
+func TestNoMessageIsLateAfterAClockWasAheadForAMoment(t *testing.T) {
+	w := newWorld(t, setup{nodes: 1})
+	n := w.main.members[0]
+	w.made["clock"]++
+	short, long := w.newFlow("short", quietShapes[0]), w.newFlow("long", shape{"session", time.Hour.Milliseconds(), 0})
+	short.create()
+	long.create()
+	time.Sleep(10*time.Second + 300*ms) // away from the server's own looks at the clock
+	long.sendOne()
+	time.Sleep(30*time.Second - 50*ms) // after which a pipeline looks again
+	n.skew = 50 * time.Second
+	time.Sleep(100 * ms)
+	n.skew = 0
+	short.sendOne()
+	time.Sleep(time.Second)
+	n.crash(false, 0)
+	w.main.awaitReady()
+	short.sendOne()
+	time.Sleep(3 * time.Minute)
+	testkit.Must(t, short.checkRows())
+	for _, e := range short.stored {
+		if e.ms < e.AtMs+time.Second.Milliseconds() {
+			t.Errorf("%v has the time %s, which is not ahead", e.reading, timeOfDay(e.ms))
+		}
+	}
+}
+
 // The pipeline has no option for wrong clocks. It learns who is punctual, and remembers that across a failover.
 func TestAWrongClockMakesNoOtherDeviceLate(t *testing.T) {
 	w := newWorld(t, setup{nodes: 3, roundTrip: time.Millisecond})
