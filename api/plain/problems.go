@@ -193,6 +193,7 @@ func (r *Request) localReport(routes func(context.Context) []health.Problem) (re
 	r.addRestore(own)
 	r.addRunners(own)
 	r.addUnauthorizedPipelines(own)
+	r.addSplitPipelines(own)
 	r.addLinks(own)
 	r.addEdges(own)
 	r.addMoves(own)

@@ -3,9 +3,11 @@ package plain
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"ayder/broker"
 	"ayder/broker/eval"
+	"ayder/engine"
 	"ayder/internal/auth"
 	"ayder/internal/health"
 	"ayder/raftlog"
@@ -135,5 +137,29 @@ func (r *Request) addUnauthorizedPipelines(l *health.List) {
 			Advice: "pause or delete the pipeline; to keep it, give the right back, or put its definition again " +
 				"with a token that has the right (ayder pipeline replace)",
 		})
+	}
+}
+
+// addSplitPipelines reports patterns of which new routes have given names to another cluster. A consumer of such a
+// pattern is refused, but a pipeline has nobody to refuse.
+func (r *Request) addSplitPipelines(l *health.List) {
+	if r.Server.Router == nil || r.Server.Broker.Status().Role != raftlog.RoleLeader {
+		return
+	}
+	v := r.Server.Router.View()
+	split := func(in engine.PipelineInput) bool {
+		p := in.Pattern
+		return p != nil && (v.CheckPattern(p.Glob) != nil || v.Owner([]byte(p.Glob)) != v.Self)
+	}
+	for _, p := range r.Engine.Pipelines() {
+		name := p.Spec().Name
+		if slices.ContainsFunc(p.Spec().Inputs, split) && r.CanSee(p) {
+			l.Add(health.Problem{
+				Kind: health.Pipeline, Subject: name,
+				Reason: "the pipeline " + name + " misses topics: the routes give another cluster names that its " +
+					"pattern matches",
+				Advice: "give those names back to this cluster, or create the pipeline again with a narrower pattern",
+			})
+		}
 	}
 }

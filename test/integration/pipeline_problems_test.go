@@ -229,3 +229,21 @@ func TestAPatternDoesNotReadADeadLetterTopicThatWasCreatedAgain(t *testing.T) {
 	c.expectText(200, "GET"+p, `"scanned":3,"skipped":1,`)
 	c.expectText(200, "GET"+p, `"lost":0,`)
 }
+
+func TestAPatternThatNewRoutesHaveSplitIsAProblem(t *testing.T) {
+	t.Parallel()
+	r := servertest.StartRouted(t, 1, "shop. a", servertest.Options{})
+	main := firstOf(t, r, "main")
+	main.want(201, `POST /broker/pipelines {"name":"p","into":"out","query":{"source":{"pattern":"dev.x.*"}}}`)
+	for _, c := range []struct {
+		routes string
+		split  bool
+	}{{"dev.x.far. a", true}, {"dev.y. a", false}, {"dev. a", true}} {
+		r.SetRoutes("shop. a\n" + c.routes)
+		r.AwaitSettled()
+		got := main.want(200, "GET /admin/problems")
+		if strings.Contains(string(got.Body), "the pipeline p misses topics") != c.split {
+			t.Errorf("with the route %s: %s", c.routes, got.Body)
+		}
+	}
+}
