@@ -378,6 +378,10 @@ func (p *pipeline) writeStep(at *engine.Partition) (done bool) {
 	if _, inFlight := l.shard.Steps().Count(at, p.ID()); inFlight >= stepsInFlightMax {
 		return false
 	}
+	if step.Journaled && !l.broker.env.Journals() { // a node was downgraded before the first such step
+		p.wait("")
+		return true
+	}
 	if step.Piece && !l.broker.options.allSupport(raftlog.FeaturePieces) {
 		p.state = stateWaiting
 		p.reason = "a window's rows exceed one batch: all nodes must be up and upgraded"
