@@ -113,11 +113,19 @@ func (o *joinOperator) NextDue(source int) (int64, bool) {
 	if !(left && o.outer[leftSide]) && !(right && o.outer[rightSide]) && !(o.once && left && right) {
 		return 0, false
 	}
-	dueMs := o.buf.due.at(0).dueMs
-	ms := dueMs + o.sizeMs + o.latenessMs + 1
-	if dueMs < o.horizon {
+	ms, _ := o.NextExpiry()
+	if o.buf.due.at(0).dueMs < o.horizon {
 		ms = min(ms, o.tallies[source].latestMs)
 	}
+	return ms, ms <= timeMsMax
+}
+
+// NextExpiry implements Paced.
+func (o *joinOperator) NextExpiry() (int64, bool) {
+	if o.buf.due.len == 0 {
+		return 0, false
+	}
+	ms := o.buf.due.at(0).dueMs + o.sizeMs + o.latenessMs + 1
 	return ms, ms <= timeMsMax
 }
 
@@ -174,6 +182,20 @@ func (o *joinOperator) Unusable() [2]map[string]int {
 // Latest implements Windowed.
 func (o *joinOperator) Latest(source int) (int64, bool) {
 	return o.tallies[source].latestMs, o.tallies[source].seen
+}
+
+// Watermark implements Windowed.
+func (o *joinOperator) Watermark(source int) (int64, bool) {
+	ms, ok := o.Latest(source)
+	return max(ms-o.latenessMs, o.horizon+o.sizeMs), ok
+}
+
+// StartAt implements Windowed.
+func (o *joinOperator) StartAt(source int, watermarkMs int64) {
+	o.advance(uint8(source), watermarkMs)
+	if ms, ok := o.watermark(); ok {
+		o.horizon = ms + o.latenessMs - o.sizeMs
+	}
 }
 
 // Reach implements Windowed.

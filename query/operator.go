@@ -60,6 +60,8 @@ type Paced interface {
 	// both is true: else it is so far ahead that nothing can come of its messages before the first has some. It depends
 	// on what was pushed alone.
 	Order() (first int, both bool)
+	// NextExpiry is the time that both sources must reach before a message leaves its memory, with or without a row.
+	NextExpiry() (ms int64, ok bool)
 }
 
 // Clock finds a message's event time, if it has one. It belongs to one goroutine. Nil stands for the log's time.
@@ -71,6 +73,10 @@ type Windowed interface {
 	Clock(source int) Clock
 	// Latest is the event time that a source has reached, if any.
 	Latest(source int) (ms int64, ok bool)
+	// Watermark is Latest less the allowed lateness, unless windows were closed further on with less lateness.
+	Watermark(source int) (ms int64, ok bool)
+	// StartAt gives a source of a new operator that watermark, whatever lateness is allowed now or later.
+	StartAt(source int, watermarkMs int64)
 	// Reach is the latest event time that can be pushed without harm to a message of ms that is still to come.
 	Reach(ms int64) int64
 	// Rewind takes a source back to an earlier event time, because the one that it has reached was wrong.

@@ -151,6 +151,20 @@ func (o *queryOperator) Latest(int) (int64, bool) {
 	return o.newest, o.started && o.newest > -timeMsMax
 }
 
+// Watermark implements Windowed.
+func (o *queryOperator) Watermark(source int) (int64, bool) {
+	_, ok := o.Latest(source)
+	return o.groups.horizon, ok
+}
+
+// StartAt implements Windowed.
+func (o *queryOperator) StartAt(_ int, watermarkMs int64) {
+	if watermarkMs >= -timeMsMax {
+		o.started = true
+		o.newest, o.groups.horizon = watermarkMs, watermarkMs
+	}
+}
+
 // Reach implements Windowed.
 func (o *queryOperator) Reach(ms int64) int64 {
 	w := &o.q.window

@@ -81,8 +81,9 @@ const (
 	pipeJournalSteps  = 1 << 18 // after which a save is due however small they were, so that a replay stays short
 	pipeStateSmall    = 4 << 10 // a state up to this size is saved whenever that helps
 
-	pipeKeptSaveEvery = 10 * time.Minute      // between saves that only let the log free deleted messages
-	pipeLostSavePause = 16 * time.Microsecond // for each byte of state, between saves because a replay would lack some
+	// Between saves because messages that a replay needs were deleted.
+	pipeLostSavePause    = 16 * time.Microsecond // for each byte of state
+	pipeLostSavePauseMax = 10 * time.Minute
 
 	// While a node does not know journals, each step holds the state.
 	pipeOpenBytesMin  = 16 << 20         // of open windows, however small the budget

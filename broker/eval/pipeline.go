@@ -40,7 +40,7 @@ type Executor struct {
 	resting      bool   // it has not looked for new messages, because of that or of scanAfter
 	retryAt      int64  // when to try again without new messages; 0: there is no need
 	waitsFor     timeWait
-	usedBytes    int   // of the messages read and the rows made since the last release
+	usedBytes    int   // of the messages read, the rows made and the state freed since the last release
 	releaseAfter int64 // the earliest time for the next
 
 	reader  Reader // of the worker that has the executor
@@ -217,6 +217,10 @@ func (r *Executor) follow() error {
 		r.op.Upgrade()
 		r.journaled = true
 	}
+	if spec.Creator.Tenant != r.claim.tenant { // it reserves its memory again before it reads
+		r.claim.resize(0)
+		r.claim.tenant = spec.Creator.Tenant
+	}
 	if spec.DeadLetters != before.DeadLetters {
 		// A pattern may have found the new topic first, and would then read its own letters without end.
 		if err := r.followTopics(); err != nil {
@@ -254,20 +258,16 @@ func (r *Executor) discard(watermarkMs [engine.PipelineInputsMax]int64) error {
 		return err
 	}
 	d.op.Upgrade()
-	for i := 0; i < len(spec.Inputs) && d.windows != nil && err == nil; i++ {
+	for i := 0; i < len(spec.Inputs) && d.windows != nil; i++ {
 		r.sources[i].ahead = 0 // or a wrong time would be believed again
-		if watermarkMs[i] == noTime {
-			continue
-		}
-		ms := watermarkMs[i] + d.windows.LatenessMs()
 		if clockMs := int64(r.env.Stamp()); watermarkMs[i] > clockMs {
-			ms = clockMs
+			watermarkMs[i] = clockMs - d.windows.LatenessMs()
 		}
-		err = d.windows.Advance(i, ms, func(query.Row) {})
+		d.windows.StartAt(i, watermarkMs[i])
 	}
 	r.use(d)
 	r.journaled, r.mustSave = true, true
-	return err
+	return nil
 }
 
 // latest is the event time that each source has reached, or noTime.
@@ -283,12 +283,12 @@ func (r *Executor) latest() (ms [engine.PipelineInputsMax]int64) {
 	return ms
 }
 
-// watermarks is latest, less the allowed lateness.
+// watermarks is how far the windows of each source are closed, or noTime.
 func (r *Executor) watermarks() [engine.PipelineInputsMax]int64 {
 	ms := r.latest()
 	for i := range ms {
 		if ms[i] != noTime {
-			ms[i] -= r.windows.LatenessMs()
+			ms[i], _ = r.windows.Watermark(i)
 		}
 	}
 	return ms

@@ -1,10 +1,13 @@
 package eval
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 	"testing"
 
 	"ayder/engine"
+	"ayder/internal/record"
 )
 
 func TestDiscardedWindowsLeaveTheGuardAgainstWrongClocks(t *testing.T) {
@@ -46,5 +49,100 @@ func TestDiscardedWindowsLeaveTheLastDeadLetters(t *testing.T) {
 	s.drain()
 	if len(unwritten) != 1 || !slices.Equal(s.letters, unwritten) || s.rows != nil {
 		t.Errorf("the dead letters are %q, want %q; the rows are %q", s.letters, unwritten, s.rows)
+	}
+}
+
+// However the lateness changes before and after a discard, the watermark stays where it was.
+func TestDiscardingMovesNoWatermark(t *testing.T) {
+	type change struct {
+		latenessMs int
+		discard    bool
+	}
+	for what, topics := range map[string][]string{"windows": {"l"}, "a join": {"l", "r"}} {
+		text := func(latenessMs int) string {
+			window := fmt.Sprint(`"size_ms":1000,"ts_field":"ts","allowed_lateness_ms":`, latenessMs)
+			if len(topics) == 2 {
+				return joining(window)
+			}
+			return counting(window)
+		}
+		for _, changes := range [][]change{{{9000, false}, {9000, true}}, {{9000, true}, {0, false}}} {
+			for _, restart := range []bool{false, true} {
+				f := newStore(t, 1, "l", "r")
+				s := f.pipeline("p", text(0), topics...)
+				for _, topic := range topics {
+					f.produceTo(topic, 0, `{"id":1,"ts":1}`, `{"id":2,"ts":2500}`)
+				}
+				s.drain()
+				for _, c := range changes {
+					s.update(engine.PipelineUpdate{Text: []byte("{" + text(c.latenessMs) + "}"), Discard: c.discard})
+					if restart {
+						s.restart()
+					}
+					s.drain()
+				}
+				f.produceTo("l", 0, `{"id":3,"ts":2}`, `{"id":4,"ts":2600}`)
+				s.drain()
+				if s.counts.Late != 1 {
+					t.Errorf("%s, %v, restart %v: %d are late", what, changes, restart, s.counts.Late)
+				}
+			}
+		}
+	}
+}
+
+func TestWindowsAreDiscardedAfterAStray(t *testing.T) {
+	f := newStore(t, 1, "l")
+	s := f.pipeline("p", countByID, "l")
+	f.produceTo("l", 0, `{"ts":1}`, `{"ts":9e13}`)
+	s.drain()
+	s.update(engine.PipelineUpdate{Text: []byte(`{"query":{"source":{"topic":"l"}}}`), Discard: true})
+	f.produceTo("l", 0, `{"ts":2}`)
+	s.drain()
+	if len(s.rows) != 1 {
+		t.Errorf("%q", s.rows)
+	}
+}
+
+// damagedAt cannot read one record of a stream.
+type damagedAt struct {
+	Reader
+	stream record.Stream
+	offset uint64
+}
+
+func (d damagedAt) Read(s record.Stream, from, end uint64, block bool, v func(record.Section) bool) (uint64, error) {
+	if s == d.stream && from <= d.offset && d.offset < end {
+		return from, errors.New("a wrong checksum")
+	}
+	return d.Reader.Read(s, from, end, block, v)
+}
+
+// The last step has dead letters, so a replay is tried first.
+func TestDiscardingPassesADamagedSegment(t *testing.T) {
+	for _, inJournal := range []bool{false, true} {
+		f := newStore(t, 1, "l", "dead")
+		s := f.pipeline("p", countByID, "l")
+		s.sendLettersTo("dead")
+		f.produceTo("l", 0, timed(0, 100)...)
+		s.drain()
+		f.produceTo("l", 0, "no JSON")
+		s.once()
+		damage := damagedAt{&f.log, f.topic("l").Partition(0).Stream(), 100}
+		if inJournal {
+			damage = damagedAt{&f.log, s.pipe.Journal(), s.progress().JournalFirst}
+		}
+		s.worker.readers[0] = damage
+		s.restart()
+		if s.run().Err == nil {
+			t.Fatal("the damage does no harm")
+		}
+		spec := s.pipe.Spec()
+		s.update(engine.PipelineUpdate{Text: spec.Text, Discard: true, DeadLetters: spec.DeadLetters})
+		s.restart()
+		f.produceTo("l", 0, `{"ts":1}`, `{"ts":2e6}`)
+		if err := s.run().Err; err != nil || len(s.rows) != 1 {
+			t.Errorf("in the journal: %v; %d rows, %v", inJournal, len(s.rows), err)
+		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/engine"
 	"ayder/test/testkit"
 )
 
@@ -78,5 +79,41 @@ func TestAPipelineReleasesItsMemorySeldomAndKeepsItsCounts(t *testing.T) {
 	f.produceTo("r", 0, timed(0, 1000)...)
 	if read := s.drain(); read != 2001 {
 		t.Errorf("%d messages were read, with those whose page was dropped", read)
+	}
+}
+
+// No row waits for the time. A side with its own times may still bring partners, and then the buffer must stay.
+func TestAnIdleJoinFreesItsBuffer(t *testing.T) {
+	for _, c := range []struct {
+		join     string
+		ownTimes bool
+	}{{`"type":"inner"`, false}, {`"type":"full"`, false}, {`"type":"inner"`, true}} {
+		f := newStore(t, 1, "l", "r")
+		now := f.stopClock()
+		if c.ownTimes {
+			f.topic("r").Partition(0).NoteStamps(engine.OwnStamps)
+		}
+		s := f.pipeline("p", `"join":{"left":{"topic":"l"},"right":{"topic":"r"},"join":{`+c.join+`},
+			"on":{"left_key":"id","right_key":"id"},"window":{"size_ms":60000}}`, "l", "r")
+		for i := range 50 {
+			*now += 1000
+			f.produceTo("l", 0, timed(100*i, 100*i+100)...)
+			f.produceTo("r", 0, timed(100*i, 100*i+100)...)
+			s.drain()
+		}
+		s.releaseAfter = 0
+		s.drain()
+		full, steps := s.claim.bytes, s.steps
+		var last Result
+		for range 1000 {
+			*now += 1000
+			s.releaseAfter = 0
+			last = s.run()
+		}
+		freed := s.claim.bytes < full/10
+		if freed == c.ownTimes || s.steps > steps+4 || last != (Result{}) || len(s.rows) != 5000 || s.waits() != "" {
+			t.Errorf("%+v: %d bytes of %d after %d steps, %d rows, %+v; it waits for %s",
+				c, s.claim.bytes, full, s.steps-steps, len(s.rows), last, s.waits())
+		}
 	}
 }

@@ -104,10 +104,8 @@ func (r *Executor) scanPartition(c *pipeCursor, now int64) {
 	s := &r.sources[c.source]
 	s.stamps |= c.partition.Stamps()
 	s.written = s.written || c.end > 0
-	if c.saved < c.read {
-		if floor := c.partition.Floor(); c.saved < floor {
-			r.saveSoon(floor <= c.read)
-		}
+	if c.saved < c.read && c.saved < c.partition.Floor() {
+		r.saveSoon()
 	}
 }
 
@@ -174,7 +172,7 @@ func PipelineReads(e *engine.Engine, spec *engine.PipelineSpec, source int, t *e
 func (r *Executor) dropCursors(cursors []*pipeCursor) {
 	for _, c := range cursors {
 		if c.saved < c.read {
-			r.saveSoon(false)
+			r.saveSoon()
 		}
 		r.readTo(c, c.partition.Next())
 	}

@@ -63,7 +63,7 @@ func (r *Executor) place(c *pipeCursor) (there bool, err error) {
 		r.readTo(c, c.next)
 		return false, err
 	case r.recovery != nil || r.windows == nil:
-		c.placeMs = int64(c.head().timeMs)
+		c.placeMs, c.stray = int64(c.head().timeMs), false
 	case (r.inFuture(times[0]) && !r.trustsFutureTime(s, times[0])) || r.isTooFarAhead(r.aheadMs(s, c)) ||
 		(!r.unordered(c) && r.makesNextLate(times[0], times[1:])):
 		c.placeMs = noTime

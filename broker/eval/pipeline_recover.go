@@ -2,7 +2,6 @@ package eval
 
 import (
 	"bytes"
-	"errors"
 	"math"
 
 	"ayder/engine"
@@ -38,8 +37,9 @@ func (r *Executor) recoverSome() error {
 	if err == nil && r.op != nil && r.recovery != nil {
 		err = r.checkMemory()
 	}
-	_, failed := errors.AsType[*Failure](err)
-	if _, short := errors.AsType[*MemoryShortage](err); (failed || short) && r.discards() && v.begun {
+	if err != nil && r.discards() && v.begun { // also for a damaged segment, which waiting does not heal
+		r.env.Logger.Warn("pipeline discards a state that it cannot load; its last dead letters may be missing",
+			"pipeline", r.pipe.Spec().Name, "error", err)
 		return r.recoverNothing()
 	}
 	return err

@@ -47,19 +47,15 @@ func (r *Executor) saveDue() bool {
 	return r.mustSave || r.unsavedBytes >= r.stateBytes() || r.unsavedSteps >= pipeJournalSteps
 }
 
-// saveSoon is for a journal that needs deleted messages. The log keeps those for it if kept is true, and then there is
-// little hurry. Retention deletes all the time, so a large state is saved for this reason only now and then.
-func (r *Executor) saveSoon(kept bool) {
+// saveSoon is for a journal that needs deleted messages. The log keeps those only if their step was applied first,
+// which the executor cannot know. Retention deletes all the time, so a large state is saved for it only now and then.
+func (r *Executor) saveSoon() {
 	if !r.journaled {
 		return
 	}
 	at, size := netpoll.Now(), r.stateBytes()
 	if r.forcedAt != 0 && size > pipeStateSmall {
-		pause := pipeKeptSaveEvery
-		if !kept {
-			pause = min(pause, time.Duration(size)*pipeLostSavePause)
-		}
-		at = r.forcedAt + int64(pause)
+		at = r.forcedAt + int64(min(time.Duration(size)*pipeLostSavePause, pipeLostSavePauseMax))
 	}
 	if r.saveAt == 0 || at < r.saveAt {
 		r.saveAt = at

@@ -6,10 +6,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"ayder/broker/brokertest"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/netpoll"
 	"ayder/test/testkit"
 )
 
@@ -256,5 +258,48 @@ func TestAPatternFollowsItsTopics(t *testing.T) {
 	got := strings.Join(s.rows, " ")
 	if len(s.rows) != 3 || strings.Count(got, `"of":"d.2"`) != 2 || s.progress().Lost != 1 {
 		t.Errorf("%s; %d lost", got, s.progress().Lost)
+	}
+}
+
+func TestEmptyMessagesCountTowardsASave(t *testing.T) {
+	f := newStore(t, 1, "l")
+	s := f.pipeline("p", countByID, "l")
+	f.produceTo("l", 0, make([]string, 1000)...)
+	s.drain()
+	if !s.progress().HasSave {
+		t.Error("a restart reads all of them again")
+	}
+}
+
+// The log keeps nothing for a pipeline whose position the floor has passed, even if that has the messages in a page.
+func TestMessagesThatWereDeletedBeforeTheirStepAreSavedSoon(t *testing.T) {
+	f := newStore(t, 1, "l")
+	s := f.pipeline("p", countByID, "l")
+	f.produceTo("l", 0, timed(0, 1000)...)
+	s.drain()
+	s.mustSave, s.forcedAt = true, netpoll.Now()
+	s.drain()
+	f.produceTo("l", 0, timed(0, 1)...)
+	step := s.work(s.worker).Step
+	f.deleteBefore("l", 1001)
+	f.commit(func(shard *engine.Shard, b *record.Batch) (any, error) {
+		return nil, shard.Steps().Add(b, f.topic("out").Partition(0), &step.PipelineStep, step.Rows)
+	})
+	s.drain()
+	if wait := time.Duration(s.saveAt - s.forcedAt); s.unsavedSteps > 0 && (s.saveAt == 0 || wait > 10*time.Second) {
+		t.Errorf("%d bytes of state are saved after %v", s.stateBytes(), wait)
+	}
+}
+
+func TestMemoryFollowsANewCreator(t *testing.T) {
+	f := newStore(t, 1, "l")
+	s := f.pipelineOf(&engine.PipelineSpec{
+		Name: "p", Text: []byte("{" + countByID + "}"), Creator: engine.PipelineCreator{Token: "a", Tenant: "a."},
+	}, "l")
+	s.drain()
+	s.update(engine.PipelineUpdate{Text: s.pipe.Spec().Text, Creator: engine.PipelineCreator{Token: "b", Tenant: "b."}})
+	s.drain()
+	if of := f.env.StateMemory.byTenant; len(of) != 1 || of["b."] == 0 {
+		t.Error(of)
 	}
 }

@@ -193,7 +193,7 @@ func (r *Executor) feed(c *pipeCursor, offset uint64) error {
 func (r *Executor) push(c *pipeCursor, action journalAction) (late, skipped bool, err error) {
 	m := &r.message
 	r.takenBytes += len(m.Key) + len(m.Value)
-	r.unsavedBytes += len(m.Key) + len(m.Value)
+	r.unsavedBytes += max(len(m.Key)+len(m.Value), 1) // an empty one is replayed too
 	r.rowBytesLeft = pipeMessageRows
 	switch action {
 	case actionSkip:

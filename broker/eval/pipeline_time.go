@@ -139,8 +139,11 @@ func (r *Executor) moveTime() (moved bool, err error) {
 		if len(s.heap) > 0 {
 			continue
 		}
-		needMs, blocks, needed := r.timeNeeded(i, latest)
-		if !needed {
+		needMs, blocks, forRows := r.timeNeeded(i, latest)
+		if !forRows {
+			needMs = r.timeToFree(i, latest)
+		}
+		if needMs == math.MaxInt64 {
 			continue
 		}
 		ms, waitMs := latest[i], int64(math.MaxInt64)
@@ -155,7 +158,7 @@ func (r *Executor) moveTime() (moved bool, err error) {
 			wait := time.Duration(min(waitMs, pipeClockCheckMsMax)) * time.Millisecond
 			r.retry(netpoll.Now() + int64(max(wait, pipeClockCheckMin)))
 		}
-		if r.waitsFor.kind != waitOtherSide {
+		if forRows && r.waitsFor.kind != waitOtherSide {
 			r.waitsFor = r.describeWait(s, needMs, blocks, waitMs != math.MaxInt64)
 		}
 	}
@@ -164,9 +167,11 @@ func (r *Executor) moveTime() (moved bool, err error) {
 
 func (r *Executor) advance(source int, ms int64) error {
 	r.rowBytesLeft = math.MaxInt
+	before := r.op.StateBytes()
 	if err := r.windows.Advance(source, ms, r.emit); err != nil {
 		return failPipe("%v", err)
 	}
+	r.usedBytes += max(before-r.op.StateBytes(), 0)
 	r.sources[source].freeMs = math.MinInt64
 	return nil
 }
@@ -189,6 +194,21 @@ func (r *Executor) timeNeeded(source int, latest [engine.PipelineInputsMax]int64
 		ms = free
 	}
 	return ms, true, true
+}
+
+// timeToFree returns the time to which a side of a join should move although no row waits for that, so that its buffer
+// does not keep the shared memory, or the greatest int64. It moves by a whole window at least, so that this takes few
+// steps, and both sides have the same goal, so that neither runs on if the other cannot follow.
+func (r *Executor) timeToFree(source int, latest [engine.PipelineInputsMax]int64) int64 {
+	if r.paced == nil || r.op.StateBytes() <= pipeIdleBytes {
+		return math.MaxInt64
+	}
+	ms, ok := r.paced.NextExpiry()
+	ms = max(ms, r.windows.Reach(min(latest[0], latest[1])))
+	if !ok || latest[source] >= ms {
+		return math.MaxInt64
+	}
+	return ms
 }
 
 // timeWithoutMessages returns the time that a source with nothing to read may have now, or noTime, and how long it will
