@@ -248,7 +248,7 @@ func (r *Executor) queue(cursors []*pipeCursor) error {
 			return err
 		}
 		if there {
-			s.heap.push(c.rank(), c)
+			s.heap.push(r.rank(c), c)
 		}
 	}
 	return nil

@@ -80,6 +80,19 @@ func (r *Executor) place(c *pipeCursor) (there bool, err error) {
 	return true, nil
 }
 
+// rank is where c's message stands in the merge. Messages between two ends of windows cannot make each other late, so a
+// pattern takes those topic by topic: changing among thousands of topics costs more than a message does.
+func (r *Executor) rank(c *pipeCursor) mergeRank {
+	if c.topic == 0 || r.windows == nil || r.paced != nil || c.placeMs == noTime {
+		return c.rank()
+	}
+	ms := r.windows.Reach(c.placeMs)
+	if c.stray { // after the punctual ones, as in place
+		ms++
+	}
+	return c.rankAt(ms)
+}
+
 func (r *Executor) inFuture(ms int64) bool { return ms > int64(r.clockMs)+strayFutureMs }
 
 // trustsFutureTime reports whether future times are normal for this source, as with timetables and simulations.

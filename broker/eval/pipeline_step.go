@@ -155,7 +155,7 @@ func (r *Executor) take(c *pipeCursor) error {
 	r.readTo(c, offset+1)
 	c.i++
 	more, err := r.place(c)
-	s.heap.moved(c.rank(), more)
+	s.heap.moved(r.rank(c), more)
 	if !more {
 		r.noteDrained(c)
 	}
