@@ -263,7 +263,8 @@ func (p *pipeline) onError(err error) {
 		p.restart.WantedBytes, p.startAfter = shortage.Bytes, p.loop.net.Now()+int64(reconcileEvery/2)
 		p.wait(shortage.Error())
 	case errors.Is(err, eval.ErrPaused):
-		p.wait("")
+		p.dropExecutor()
+		p.state, p.reason = statePaused, ""
 	default:
 		p.wait(problem.From(err).Message)
 	}
@@ -276,7 +277,7 @@ func (p *pipeline) notify() {
 	if p.busy || p.resting || p.step != nil || p.letters != nil || p.state == stateFailed {
 		return
 	}
-	if p.executor == nil && p.Spec().Paused {
+	if p.executor == nil && p.Spec().Paused && (p.state == statePaused || p.isSaved()) {
 		p.state, p.reason = statePaused, ""
 		return
 	}
@@ -285,6 +286,18 @@ func (p *pipeline) notify() {
 	} else {
 		p.loop.pipelines.due = true
 	}
+}
+
+// isSaved reports whether the pipeline's state needs no messages. If a paused one's does, an executor saves it first,
+// since retention may take those messages.
+func (p *pipeline) isSaved() bool {
+	into := p.loop.engine.Partition(p.Spec().Into)
+	if into == nil {
+		return true
+	}
+	g := p.loop.shard.Steps().Progress(into, p.ID())
+	unsaved := func(at engine.PipelinePosition) bool { return g.Journaled && at.Saved != at.Offset }
+	return g.InFlight == 0 && len(g.Journal) == 0 && !slices.ContainsFunc(g.Positions, unsaved)
 }
 
 // start reports whether it has given the executor to a worker.

@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -185,4 +186,31 @@ func TestPipelineWaitsForOlderBatches(t *testing.T) {
 	if s := f.caughtUp("p"); s.Progress.Rows != 2 || s.Counts.Late != 0 {
 		t.Errorf("%d rows, %d messages were late", s.Progress.Rows, s.Counts.Late)
 	}
+}
+
+// The pause comes while no executor runs, as in a failover.
+func TestAPausedPipelineSavesItsStateAfterARestart(t *testing.T) {
+	f := newFixture(t, 1)
+	in := f.create("in", 1).Partition(0)
+	f.pipeline("p", `{"source":{"topic":"in"},"window":{"size_ms":1000000,"ts_field":"n"},
+		"aggregate":{"group_by":["n"],"measures":[{"op":"count"}]}}`)
+	for _, lines := range [][]string{numbered(0, 1000), numbered(1000, 1001)} {
+		testkit.Must(t, <-f.append(in, lines...))
+		f.caughtUp("p")
+	}
+	if f.caughtUp("p").Progress.Positions[0].Saved == 1001 {
+		t.Fatal("it is saved already")
+	}
+	f.on(Catalogue, func(l *Loop) {
+		for _, p := range l.pipelines.running {
+			p.wait("")
+			p.startAfter = math.MaxInt64
+		}
+	})
+	_, err := f.call().PausePipeline("p")
+	testkit.Must(t, err)
+	testkit.Eventually(t, "the save", func() bool {
+		s, err := f.call().Pipeline("p")
+		return err == nil && s.Progress.Positions[0].Saved == 1001
+	})
 }

@@ -83,9 +83,8 @@ func (o *joinOperator) Push(source int, m *Message, emit func(Row)) error {
 	o.bytes = 0
 	o.worked = true
 	if !o.push(uint8(source), m) {
-		return fmt.Errorf(
-			"offset %d of partition %d of the %s side matches so many messages that its rows exceed %d bytes",
-			m.Offset, m.Partition, [...]string{"left", "right"}[source], pushedBytesMax)
+		return fmt.Errorf("on the %s side, it matches so many messages that its rows exceed %d bytes",
+			[...]string{"left", "right"}[source], pushedBytesMax)
 	}
 	o.counted[source].note(o.readers[source].values, false)
 	if size := o.buf.arena.used + int(o.buf.waiting)*joinEntryBytes; !o.upgraded && size > operatorBytesMax {
