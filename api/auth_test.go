@@ -93,6 +93,9 @@ func TestAuthOfEveryRoute(t *testing.T) {
 			if strings.Contains(r.path, "{schedule}") {
 				name = `"t-daily"`
 			}
+			if strings.Contains(r.path, "{pipeline}") { // its topics' names are not the token's to learn
+				name = `pipeline "p"`
+			}
 			f.refused(method, path, body, "Authorization", "Bearer q").want(t, what, status, code, name)
 		}
 	})

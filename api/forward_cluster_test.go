@@ -29,7 +29,7 @@ func (s *bodySchema) topicBodies(field string, schemas map[string]*bodySchema) (
 	s.visiting = true
 	defer func() { s.visiting = false }()
 	isTopic := strings.Contains(field, "topic") || slices.Contains([]string{"push", "pull", "into"}, field)
-	if isTopic && s.Items == nil {
+	if isTopic && s.Items == nil && field != "topic_field" { // which names a field of the rows
 		return []string{`"probe"`}
 	}
 	parts := slices.Concat(s.AllOf, s.OneOf, s.AnyOf)

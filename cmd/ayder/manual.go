@@ -86,6 +86,7 @@ func program() *manual.Program {
 				". Times are milliseconds or take " + units.DurationUnits +
 				". SIGHUP reloads tokens, certificates, remotes and the signing key. SIGTERM stops the " +
 				"server once open requests are answered; a second SIGTERM has no effect.",
+			"With AYDER_PLAIN_TEXT=1, the client commands send and read uncompressed JSON instead of binary batches.",
 		},
 		Commands: []manual.Command{
 			{Name: "serve", Help: "Run the server; its flags are the settings below"},
