@@ -119,7 +119,11 @@ func (p *producer) takeSample(source *lineSource) (s sample) {
 func (t *turn) sizeBatches(next sample, inputBytes, partitions int64) {
 	inputBytes = max(inputBytes, next.plain)
 	share := float64(inputBytes) * float64(next.encoded) / float64(next.plain) / float64(partitions)
-	size := int64(share/math.Ceil(share/spreadBytesMax)) + next.longest // A batch ends before the line that overflows.
+	batches := math.Ceil(share / spreadBytesMax)
+	if 2*partitions <= spreadConnsMin { // Partitions can differ by a batch, and these few can all be in flight.
+		batches = max(batches, 2)
+	}
+	size := int64(share/batches) + next.longest // A batch ends before the line that overflows.
 	t.options.BatchBytes = int(min(max(size, next.encoded*batchLines/next.lines), spreadBytesMax))
 	// Small batches should take no more round trips than full ones would.
 	t.options.InFlight = min(max(int(next.encoded)/t.options.BatchBytes+1, spreadConnsMin), spreadConnsMax)

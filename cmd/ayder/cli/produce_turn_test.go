@@ -44,7 +44,7 @@ func numbers(count int) (lines [][]byte) {
 // The plan is tested and not a run, because a slow machine has the library send batches before they are full.
 func TestAShortInputTakesOneRoundOfFewRequests(t *testing.T) {
 	for _, c := range []struct{ lines, partitions, batches int }{
-		{100_000, 64, 64}, {100_000, 8, 8}, {200_000, 8, 16}, {11_500, 64, 12},
+		{100_000, 64, 64}, {100_000, 8, 16}, {200_000, 8, 16}, {11_500, 64, 12},
 	} {
 		lines := numbers(c.lines)
 		planned := plannedTurn(t, lines, c.partitions, "bytes=1GB/s")
