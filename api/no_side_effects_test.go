@@ -141,6 +141,9 @@ func TestRefusedCallsLeaveNoTrace(t *testing.T) {
 				query = "member=m&" + query
 			}
 			if status, _ := f.untouched(r.method.String(), path+"?"+query, body, header...); status < 400 {
+				if path == "/broker/pipelines/p/pause" {
+					f.must("POST", "/broker/pipelines/p/resume", "")
+				}
 				f.caughtUp("p") // a schedule that was run has produced to t, and the pipeline logs its step later
 			}
 		}

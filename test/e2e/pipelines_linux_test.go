@@ -107,17 +107,28 @@ func (l largeState) appended(t *testing.T, without *cluster.Node) (sum int) {
 	return sum
 }
 
+// awaitSave returns how many steps a paused pipeline has made since it was at before. One whose save of so many pieces
+// was interrupted saves again, and so takes more than that.
+func (l largeState) awaitSave(before pipetest.Description, pieces int) (steps int) {
+	l.Helper()
+	return l.Await("p", "has saved", func(d pipetest.Description) bool {
+		return d.Steps-before.Steps >= pieces-1 && d.MemoryBytes == 0
+	}).Steps - before.Steps
+}
+
 // crashWhileSaving tries until a crash has left a save incomplete.
 func (l largeState) crashWhileSaving(t *testing.T, pieces int) {
+	stateBytes := l.Describe("p").StateBytes
 	for attempt := 1; ; attempt++ {
 		before, n := l.feed(l.stream.Keys/32), l.leader()
 		l.ask("pause")
 		l.Await("p", "begins to save", func(d pipetest.Description) bool { return d.Steps > before.Steps })
 		l.crash(n)
-		saved := l.Describe("p").Steps - before.Steps
-		t.Logf("a crash after %d of %d pieces", saved, pieces)
+		whole := (pieces-1)*before.StateBytes/stateBytes + 1 // the state grows, and this may be one short
+		saved := l.awaitSave(before, whole)
+		t.Logf("%d steps for about %d pieces", saved, whole)
 		l.ask("resume")
-		if saved < pieces-1 { // the state varies a little
+		if saved > whole+1 {
 			return
 		}
 		if attempt == 20 {
@@ -197,7 +208,7 @@ func TestLargeStateSurvivesRestores(t *testing.T) {
 
 		before, pieces := l.feed(some), 0
 		dest = l.restore(t, dest, l.halfway(t, func() { pieces = l.save() }))
-		saved := l.Describe("p").Steps - before.Steps
+		saved := l.awaitSave(before, pieces) - pieces
 		l.ask("resume")
 
 		before = l.feed(some)

@@ -59,9 +59,9 @@ func TestJoinReplaysWhatACutHasLeft(t *testing.T) {
 	r := newRepairTest(t)
 	r.must("POST", "/broker/topics", `{"name":"u","partitions":1}`)
 	r.must("POST", "/broker/pipelines", `{"name":"pairs","into":"pairs",`+joinOverGaps+`}`)
-	r.putAt("t", 0, strings.Repeat("x", 5000)) // so large a state is not logged with every step
+	r.putAt("t", 0, "a")
 	r.piped("pairs")
-	r.putAt("u", 100, "a")
+	r.putAt("u", 100, strings.Repeat("x", 5000)) // so large a state is not saved for a few small messages
 	r.putAt("t", 101, "b")
 	r.putAt("u", 102, "c")
 	r.piped("pairs")
