@@ -189,7 +189,7 @@ func (r *pipelines) writeSteps() {
 	case !r.loop.mayMaintain():
 		r.stopAll()
 	default:
-		r.ready = slices.DeleteFunc(r.ready, func(p *pipeline) bool { return p.write() })
+		r.ready = slices.DeleteFunc(r.ready, (*pipeline).write)
 	}
 }
 

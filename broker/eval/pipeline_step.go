@@ -308,8 +308,5 @@ func (r *Executor) addRows(s *Step) {
 			Value: arena[row.value:row.end:row.end],
 		}
 	}
-	s.Size = len(arena) + len(s.Rows)*record.RecordHeaderBytes + len(s.State) + len(s.Pages)*pipePageEncoded
-	for _, value := range s.Records {
-		s.Size += len(value) + record.RecordHeaderBytes
-	}
+	s.Size = len(arena) + len(s.Rows)*record.RecordHeaderBytes + s.BytesMax()
 }
