@@ -40,7 +40,8 @@ type aggregation struct {
 
 	key []byte // of the group at hand
 	// per measure: the long value at hand in memory of its own, shared by windows and by the measures of one field
-	clones []Value
+	clones      []Value
+	resultTexts [][]byte // per measure: the digits of its last result
 
 	formerKey []byte
 	digits    []byte // of the decimal at hand
@@ -72,6 +73,7 @@ func newAggregation(q *Query) *aggregation {
 	a := &aggregation{
 		q: q, horizon: math.MinInt64, cellShown: shownCellBytes,
 		groups: newKeyTable[group](), clones: make([]Value, len(q.measures)),
+		resultTexts: make([][]byte, len(q.measures)),
 	}
 	a.cells = newCellStore(q.measures, a.groups.hash(nil))
 	if !q.window.none() {
@@ -264,9 +266,12 @@ func (a *aggregation) accumulate(c int32, values []Value) {
 // keep returns v in memory that the next message does not change. own is the text of the value that it replaces.
 func (a *aggregation) keep(v Value, own []byte, measure int) Value {
 	if v.kind == Decimal { // as it will be stored, so that it takes the same memory after a restart
-		if v = v.simplest(); v.kind == Decimal {
+		if !a.q.measures[measure].fromSQL { // arithmetic on the result must stay exact
+			v = v.simplest()
+		}
+		if v.kind == Decimal {
 			a.digits = v.appendDigits(a.digits[:0])
-			v.text = a.digits
+			v.text, v.places = a.digits, 0
 		}
 	}
 	switch {
@@ -278,7 +283,7 @@ func (a *aggregation) keep(v Value, own []byte, measure int) Value {
 		}
 		v.text = append(own[:0], v.text...)
 		return v
-	case a.upgraded: // each measure counts its text, and has its own after a restart
+	case a.upgraded || a.q.measures[measure].fromSQL: // each measure counts its text, and has its own after a restart
 		return v.clone()
 	}
 	clone := &a.clones[a.q.measures[measure].first]
@@ -347,6 +352,13 @@ func (a *aggregation) merged(cells []int32, measure int) (sum accumulator) {
 		sum.merge(a.q.measures[measure].op, &more)
 	}
 	return sum
+}
+
+// result is the value of a measure over the cells of a row. It is valid until that measure's next result, or until the
+// cells change. fits is false where it is null because a sum overflowed.
+func (a *aggregation) result(cells []int32, measure int) (v Value, fits bool) {
+	sum := a.merged(cells, measure)
+	return sum.result(a.q.measures[measure].op, &a.resultTexts[measure])
 }
 
 // emptied returns an aggregation that is like a, but has no groups.

@@ -1,7 +1,5 @@
 package query
 
-import "strconv"
-
 // measureOp is what a measure computes.
 type measureOp uint8
 
@@ -27,6 +25,26 @@ type measure struct {
 	first int // the first measure of that field
 	name  string
 	label []byte // `"name":`
+
+	fromSQL bool
+}
+
+// newCallMeasure compiles an aggregate of a Select. places are the slots of its arguments.
+func newCallMeasure(call *AggregateCall, places []int) measure {
+	op, known := measureNames[call.Name]
+	if !known {
+		panic("bug: no aggregate is called " + call.Name)
+	}
+	m := measure{op: op, place: -1, name: call.Text, fromSQL: true}
+	if len(places) > 0 {
+		m.place = places[0]
+	}
+	return m
+}
+
+// accepts reports whether the measure can use v, its first argument, which is not null.
+func (m *measure) accepts(v *Value) bool {
+	return (m.op != measureSum && m.op != measureAvg) || v.summable()
 }
 
 // accumulator is one measure of one group. The zero value has seen nothing.
@@ -100,15 +118,30 @@ func (a *accumulator) merge(op measureOp, b *accumulator) {
 	}
 }
 
-// appendJSON appends the result. fits is false where that is null because a sum overflowed.
-func (a *accumulator) appendJSON(b []byte, op measureOp) (_ []byte, fits bool) {
+// result is the measure's value. fits is false where that is null because a sum overflowed. The digits of an exact sum
+// replace those in buf.
+func (a *accumulator) result(op measureOp, buf *[]byte) (v Value, fits bool) {
 	switch {
 	case op == measureCount:
-		return strconv.AppendUint(b, a.count, 10), true
-	case op == measureSum && a.count > 0:
-		return a.appendQuotient(b, 1)
-	case op == measureAvg && a.count > 0:
-		return a.appendQuotient(b, a.count)
+		return UintValue(a.count), true
+	case a.best.kind != Missing:
+		return a.best, true
+	case a.count == 0:
+		return NullValue(), true
+	case op == measureAvg:
+		return a.quotient(a.count)
+	case a.isExactNumber():
+		return a.exact(buf), true
 	}
-	return a.best.AppendJSON(b), true
+	return a.quotient(1)
+}
+
+// appendJSON appends the result as the JSON form shows it: an exact sum has no exponent, and the average of one number
+// is not rounded.
+func (a *accumulator) appendJSON(b []byte, op measureOp) (_ []byte, fits bool) {
+	if a.isExactNumber() && ((op == measureSum && a.count > 0) || (op == measureAvg && a.count == 1)) {
+		return a.appendExact(b), true
+	}
+	v, fits := a.result(op, nil)
+	return v.AppendJSON(b), fits
 }

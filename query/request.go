@@ -66,6 +66,8 @@ type Source struct {
 	Start      string  `json:"start"`       // of a pipeline: "earliest" (also ""), "latest"
 
 	AllowedLatenessMs *int64 `json:"allowed_lateness_ms"` // how far past ToTsMs a partition is read
+	// Without AllowedLatenessMs, a message before ToTsMs is read however late it was stored.
+	ExactRange bool `json:"-"`
 
 	searched [2]map[string]uint64 // the offsets between which a search looks
 }

@@ -169,14 +169,26 @@ func (t *total) whole() *big.Int {
 	return n.Add(n, new(big.Int).SetUint64(t.low))
 }
 
-// appendQuotient appends the sum divided by n: 1 for the sum itself. Beyond float64 it is null, and fits is false.
-func (t *total) appendQuotient(b []byte, n uint64) (_ []byte, fits bool) {
-	if t.floats {
-		v := FloatValue(t.float() / float64(n))
-		return v.AppendJSON(b), v.kind == Float
+// isExactNumber reports whether the sum is neither rounded nor a duration.
+func (t *total) isExactNumber() bool { return !t.floats && !t.seconds }
+
+// exact returns a sum that is an exact number. The digits of a Decimal replace those in buf.
+func (t *total) exact(buf *[]byte) Value {
+	if t.fraction == 0 && t.high == int64(t.low)>>63 {
+		return IntValue(int64(t.low))
 	}
-	if n == 1 && !t.seconds {
-		return t.appendExact(b), true
+	*buf = t.appendExact((*buf)[:0])
+	return NumberValue(*buf)
+}
+
+// quotient is the sum divided by n, as a Float or a Duration. If those cannot hold it, it is null and fits is false.
+func (t *total) quotient(n uint64) (v Value, fits bool) {
+	if t.floats {
+		v = FloatValue(t.float() / float64(n))
+		return v, v.kind == Float
+	}
+	if f, ok := t.smallQuotient(n); ok {
+		return FloatValue(f), true
 	}
 	one := big.NewInt(fractionOne)
 	parts, divisor := t.whole(), new(big.Int).SetUint64(n)
@@ -184,13 +196,31 @@ func (t *total) appendQuotient(b []byte, n uint64) (_ []byte, fits bool) {
 	if t.seconds {
 		seconds, rest := parts.Quo(parts, divisor).QuoRem(parts, one, new(big.Int))
 		if !seconds.IsInt64() {
-			return append(b, "null"...), false
+			return NullValue(), false
 		}
-		return DurationValue(seconds.Int64(), rest.Int64()/1e9).AppendJSON(b), true
+		return DurationValue(seconds.Int64(), rest.Int64()/1e9), true
 	}
 	var x, y, quotient big.Float
 	f, _ := quotient.SetPrec(53).Quo(x.SetInt(parts), y.SetInt(divisor.Mul(divisor, one))).Float64() // rounded once
-	return appendFloat(b, f), true
+	return FloatValue(f), true
+}
+
+// smallQuotient divides an exact number by n, if a power of ten makes both of them integers that a float64 holds. The
+// quotient is then rounded once.
+func (t *total) smallQuotient(n uint64) (f float64, ok bool) {
+	whole := int64(t.low)
+	if t.seconds || t.high != whole>>63 {
+		return 0, false
+	}
+	places := 0
+	for t.fraction%powersOfTen[sumPlaces-places] != 0 {
+		places++
+	}
+	scale := powersOfTen[places]
+	if most := 1<<53/scale - 1; whole > most || whole < -most || n > uint64(max(most, 0)) {
+		return 0, false
+	}
+	return float64(whole*scale+t.fraction/powersOfTen[sumPlaces-places]) / float64(int64(n)*scale), true
 }
 
 func (t total) appendExact(b []byte) []byte {
