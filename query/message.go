@@ -18,6 +18,10 @@ type Message struct {
 	Key       []byte
 	Value     []byte
 	Headers   []Header // only for a filter that reads them
+
+	// Only for a LookupTable.
+	Tombstone bool   // its value is null, which deletes its key
+	StoredMs  uint64 // when the server stored it; a producer may have chosen TimeMs
 }
 
 // PartitionKey tells the partitions of a source apart. In a single topic it is the partition's number.
