@@ -1,0 +1,193 @@
+package query
+
+import "math"
+
+// integerDivision stands for // among the operators, which are otherwise their own characters.
+const integerDivision = 'q'
+
+// arithmetic is a binary operator on numbers, and for some of them on times and intervals.
+func arithmetic(op byte) *function {
+	takes := "nn"
+	switch op {
+	case '+', '-':
+		takes = "ww"
+	case '*':
+		takes = "qq"
+	case '/':
+		takes = "qn"
+	}
+	compile := func(c *calculator, e *Expr) func() *Value {
+		a, b := c.argument(e.Args[0], takes[0]), c.argument(e.Args[1], takes[1])
+		var result Value
+		return func() *Value {
+			switch v, w := a.get(), b.get(); {
+			case v.isNumber() && w.isNumber():
+				result = c.calculate(op, v, w)
+			case v.kind <= Null || w.kind <= Null:
+				return &nullResult
+			default:
+				x, y := *v, *w
+				if !convertArgument(&x, takes[0]) {
+					return c.refuse(e.Args[0])
+				}
+				if !convertArgument(&y, takes[1]) {
+					return c.refuse(e.Args[1])
+				}
+				if v.isText() && y.isNumber() { // a date minus 1 must not be taken for the time since 1970
+					return c.refuse(culprit(e))
+				}
+				result = calculateTimes(op, x, y)
+			}
+			if result.kind == Missing {
+				return c.refuse(e)
+			}
+			return &result
+		}
+	}
+	return &function{takes: takes, compile: compile}
+}
+
+// calculate applies an operator to two numbers: exactly if they are exact and the result has at most 38 digits.
+func (c *calculator) calculate(op byte, v, w *Value) Value {
+	divides := op == '/' || op == '%' || op == integerDivision
+	if divides && w.nearestFloat() == 0 {
+		return nullResult
+	}
+	if op != '/' && v.kind != Float && w.kind != Float {
+		x, xIsSmall := v.small()
+		y, yIsSmall := w.small()
+		if xIsSmall && yIsSmall {
+			if z, ok := x.apply(op, y); ok {
+				return c.smallValue(z)
+			}
+		}
+		if z, ok := c.calculateWide(op, v, w); ok {
+			return z
+		}
+	}
+	// Each result is stored before it is used again, so no compiler can fuse two of these.
+	x, y := v.Float(), w.Float()
+	switch op {
+	case '+':
+		return finite(x + y)
+	case '-':
+		return finite(x - y)
+	case '*':
+		return finite(x * y)
+	case '/':
+		return finite(x / y)
+	case '%':
+		return finite(math.Mod(x, y))
+	}
+	return finite(math.Trunc(x / y))
+}
+
+// finite is f as a result.
+func finite(f float64) Value {
+	if v := FloatValue(f); v.kind == Float {
+		return v
+	}
+	return unfit
+}
+
+// nearestFloat is a number as a float64, and NaN for any other value.
+func (v *Value) nearestFloat() float64 {
+	switch v.kind {
+	case Int:
+		return float64(int64(v.bits))
+	case Float, Decimal:
+		return math.Float64frombits(v.bits)
+	case Uint:
+		return float64(v.bits)
+	}
+	return math.NaN()
+}
+
+func evalNeg(c *calculator, args []Value) Value {
+	v := &args[0]
+	if v.kind == Duration {
+		return bounded(DurationValue(-v.Int(), -int64(v.nanos)))
+	}
+	minusOne := IntValue(-1)
+	return c.calculate('*', v, &minusOne)
+}
+
+// calculateTimes applies an operator to two values of which one or both are a Time or a Duration. The other may be a
+// number.
+func calculateTimes(op byte, v, w Value) Value {
+	switch {
+	case w.kind == Duration && v.kind != Duration && op != '-':
+		return calculateTimes(op, w, v)
+	case (op == '*' || op == '/') && w.isNumber():
+		return scaleDuration(op, v, w)
+	case op == '*' || (op == '+' && v.kind != Duration) || (op == '-' && v.kind == Duration && w.kind != Duration):
+		return unfit
+	}
+	for _, x := range []*Value{&v, &w} {
+		if x.kind != Duration && !convertArgument(x, 't') || bounded(*x).kind == Missing {
+			return unfit
+		}
+	}
+	kind := Time
+	if v.kind == w.kind {
+		kind = Duration
+	}
+	if op == '-' {
+		return bounded(secondsValue(kind, v.Int()-w.Int(), int64(v.nanos-w.nanos)))
+	}
+	return bounded(secondsValue(kind, v.Int()+w.Int(), int64(v.nanos+w.nanos)))
+}
+
+// scaleDuration multiplies or divides, to the nearest microsecond.
+func scaleDuration(op byte, d, by Value) Value {
+	micros := float64(float64(d.Int())*1e6) + float64(d.nanos)/1e3
+	switch {
+	case op == '*':
+		micros *= by.Float()
+	case by.Float() == 0:
+		return nullResult
+	default:
+		micros /= by.Float()
+	}
+	return fromMicros(Duration, micros)
+}
+
+func fromMicros(kind Kind, micros float64) Value {
+	if !(math.Abs(micros) <= timeMsMax*1000) {
+		return unfit
+	}
+	n := int64(math.Round(micros))
+	return secondsValue(kind, n/1e6, n%1e6*1000)
+}
+
+// bounded is a Time or a Duration, if it is in the range in which calculations cannot overflow.
+func bounded(v Value) Value {
+	if v.Int() < -timeMsMax/1000 || v.Int() > timeMsMax/1000 {
+		return unfit
+	}
+	return v
+}
+
+// toTime is v where a time is needed.
+func (v Value) toTime() (Value, bool) {
+	if v.kind == String {
+		return parseTime(v.text)
+	}
+	t, ok := instantOf(v)
+	return TimeAt(t.ms/1000, t.ms%1000*1e6+int64(t.ns)), ok
+}
+
+// TimeMs is v as a time, in Unix milliseconds, rounded down. Text and numbers can be times too.
+func (v Value) TimeMs() (ms int64, ok bool) {
+	t, ok := instantOf(v)
+	return t.ms, ok
+}
+
+// DurationMs is a Duration in milliseconds, rounded down, and whether that is all of it. For any other value it is 0
+// and false.
+func (v Value) DurationMs() (ms int64, whole bool) {
+	if v.kind != Duration || bounded(v).kind == Missing {
+		return 0, false
+	}
+	return v.Int()*1000 + int64(v.nanos/1e6), v.nanos%1e6 == 0
+}

@@ -1,0 +1,150 @@
+package query
+
+import (
+	"math/big"
+
+	"ayder/internal/invariant"
+)
+
+// Limits of the expressions of one row. They count bytes, not time, so a replay meets them in the same rows. What
+// exceeds them is NULL, and counted as unusable.
+const (
+	exprTextBytesMax = rowBytesMax // of the texts that are computed
+	exprWorkMax      = 256 << 20   // bytes that functions look through
+
+	exprTextBytesKept = 64 << 10 // of the buffer for those texts, from one row to the next
+	foldedBytesMax    = 4 << 10  // by which folding may make the constants of an expression longer
+)
+
+// Results that all expressions share.
+var (
+	nullResult = NullValue()
+	// unfit is what a function returns if it has no result for its arguments. Unlike NULL, it is counted.
+	unfit = Value{}
+)
+
+// calculator compiles expressions to functions that read the values of the current row in place. It belongs to one
+// goroutine.
+type calculator struct {
+	values   []Value
+	slot     func(leaf *Expr) int
+	unusable func(operand *Expr)
+
+	texts    []byte // computed for this row; growing it leaves earlier ones where they are
+	textsMax int
+	looked   int // bytes, for this row
+
+	// For reuse.
+	canonical [2]canonicalizer
+	wide      [2]big.Int
+}
+
+// newCalculator reads leaves other than constants from values[slot(leaf)]. It calls unusable with an operand whose
+// type does not fit, or with an operation that has no result.
+func newCalculator(values []Value, slot func(leaf *Expr) int, unusable func(operand *Expr)) *calculator {
+	return &calculator{values: values, slot: slot, unusable: unusable, textsMax: exprTextBytesMax}
+}
+
+// reset begins a row, and frees the computed texts.
+func (c *calculator) reset() {
+	invariant.Spoil(c.texts)
+	c.texts, c.looked = c.texts[:0], 0
+	if cap(c.texts) > exprTextBytesKept {
+		c.texts = nil
+	}
+}
+
+// work is the bytes looked through or made since reset.
+func (c *calculator) work() int { return c.looked + len(c.texts) }
+
+// value compiles a checked expression. The result is never nil, must not be changed, and is valid until reset or the
+// next call. Both Missing and Null are NULL.
+func (c *calculator) value(e *Expr) func() *Value {
+	if e.IsLeaf() {
+		at := c.operand(e).at
+		return func() *Value { return at }
+	}
+	switch f := functions[e.Op]; {
+	case f.condition != nil:
+		holds := f.condition(c, e)
+		return func() *Value { return &truthValues[holds()] }
+	case f.compile != nil:
+		return f.compile(c, e)
+	}
+	return c.call(e)
+}
+
+// operand is a compiled argument. Reading a leaf costs no call.
+type operand struct {
+	at      *Value
+	compute func() *Value
+}
+
+func (o operand) get() *Value {
+	if o.at != nil {
+		return o.at
+	}
+	return o.compute()
+}
+
+func (c *calculator) operand(e *Expr) operand {
+	switch {
+	case e.Op == OpConstant:
+		return operand{at: &e.Value}
+	case e.IsLeaf():
+		return operand{at: &c.values[c.slot(e)]}
+	}
+	return operand{compute: c.value(e)}
+}
+
+func (c *calculator) operands(list []*Expr) []operand {
+	compiled := make([]operand, len(list))
+	for i, e := range list {
+		compiled[i] = c.operand(e)
+	}
+	return compiled
+}
+
+// refuse counts e as unusable, and returns NULL.
+func (c *calculator) refuse(e *Expr) *Value {
+	c.unusable(e)
+	return &nullResult
+}
+
+// spend counts work, and reports whether the row may still do it.
+func (c *calculator) spend(bytes int) bool {
+	c.looked += bytes
+	return c.looked <= exprWorkMax
+}
+
+// keep takes c.texts with something appended, and returns that.
+func (c *calculator) keep(texts []byte) []byte {
+	added := texts[len(c.texts):len(texts):len(texts)]
+	c.texts = texts
+	return added
+}
+
+// text is keep for a text of any length.
+func (c *calculator) text(texts []byte) Value {
+	if len(texts) > c.textsMax {
+		c.looked += len(texts) - len(c.texts)
+		return unfit
+	}
+	return StringValue(c.keep(texts))
+}
+
+// Fold is the value of a checked expression whose leaves are all constants. It owns its memory. An expression that is
+// unusable is not folded, so that it is counted when it runs; nor is one that would make a long text.
+func Fold(e *Expr) (Value, bool) {
+	ok := true
+	c := calculator{unusable: func(*Expr) { ok = false }, textsMax: foldedBytesMax}
+	e.Walk(func(e *Expr) {
+		ok = ok && (!e.IsLeaf() || e.Op == OpConstant)
+		c.textsMax += len(e.Value.text)
+	})
+	if !ok {
+		return Value{}, false
+	}
+	v := *c.value(e)()
+	return v.clone(), ok
+}

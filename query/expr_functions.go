@@ -1,0 +1,195 @@
+package query
+
+import (
+	"maps"
+	"math"
+	"slices"
+)
+
+// function is an operator or a scalar function. It has eval, prepare, compile or condition.
+type function struct {
+	// takes has a letter for each argument (see argumentTypes). Those after a "|" are optional, and "..." repeats the
+	// last one.
+	takes string
+	nulls bool // eval is called with NULL arguments too; otherwise one of them makes the result NULL
+
+	eval evalFunc
+	// prepare makes eval from the constants among the arguments, or says what is wrong with them.
+	prepare func(e *Expr) (evalFunc, error)
+
+	// For operators that are hot, or do not evaluate all their arguments. Beside these, prepare only checks.
+	compile   func(c *calculator, e *Expr) func() *Value
+	condition func(c *calculator, e *Expr) func() truth
+}
+
+// evalFunc gets arguments of the types that the function takes. It may return unfit.
+type evalFunc func(c *calculator, args []Value) Value
+
+// functions is set by init, because compiling a function refers to it.
+var functions map[string]*function
+
+func init() {
+	functions = map[string]*function{
+		"and":              {takes: "b...", condition: connective(isFalse)},
+		"or":               {takes: "b...", condition: connective(isTrue)},
+		"not":              {takes: "b", condition: compileNot},
+		"is null":          {takes: "a", condition: compileIsNull},
+		"is distinct from": {takes: "aa", condition: compileIsDistinct},
+		"=":                comparison(isFalse, isTrue, isFalse),
+		"<>":               comparison(isTrue, isFalse, isTrue),
+		"<":                comparison(isTrue, isFalse, isFalse),
+		"<=":               comparison(isTrue, isTrue, isFalse),
+		">":                comparison(isFalse, isFalse, isTrue),
+		">=":               comparison(isFalse, isTrue, isTrue),
+		"in":               {takes: "aa...", condition: compileIn},
+
+		"case":     {takes: "a...", compile: compileCase},
+		"if":       {takes: "baa", compile: compileCase},
+		"coalesce": {takes: "a...", compile: compileCoalesce},
+		"ifnull":   {takes: "aa", compile: compileCoalesce},
+		"nullif":   {takes: "aa", compile: compileNullIf},
+		"greatest": {takes: "a...", compile: extremeOf(1)},
+		"least":    {takes: "a...", compile: extremeOf(-1)},
+
+		"+":   arithmetic('+'),
+		"-":   arithmetic('-'),
+		"*":   arithmetic('*'),
+		"/":   arithmetic('/'),
+		"//":  arithmetic(integerDivision),
+		"%":   arithmetic('%'),
+		"mod": arithmetic('%'),
+		"neg": {takes: "q", eval: evalNeg},
+	}
+}
+
+// FunctionNames lists the functions that are called by name, sorted.
+func FunctionNames() []string {
+	operators := []string{"and", "or", "not", "is null", "is distinct from", "in", "like", "ilike", "case", "cast", "neg"}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(functions)), func(name string) bool {
+		return name[0]-'a' >= 26 || slices.Contains(operators, name)
+	})
+}
+
+// call compiles a function that has eval or prepare.
+func (c *calculator) call(e *Expr) func() *Value {
+	f := functions[e.Op]
+	eval := f.evalFor(e)
+	operands, types := make([]operand, len(e.Args)), make([]byte, len(e.Args))
+	for i, arg := range e.Args {
+		types[i] = f.typeOf(i)
+		operands[i] = c.argument(arg, types[i])
+	}
+	args := make([]Value, len(operands))
+	var result Value
+	return func() *Value {
+		for i, o := range operands {
+			args[i] = *o.get()
+			switch v := &args[i]; {
+			case v.kind <= Null && !f.nulls:
+				return &nullResult
+			case !c.spend(len(v.text)):
+				return c.refuse(e)
+			case v.kind > Null && !convertArgument(v, types[i]):
+				return c.refuse(e.Args[i])
+			}
+		}
+		if result = eval(c, args); result.kind == Missing {
+			return c.refuse(e)
+		}
+		return &result
+	}
+}
+
+func (f *function) evalFor(e *Expr) evalFunc {
+	if f.prepare == nil {
+		return f.eval
+	}
+	eval, err := f.prepare(e)
+	if err != nil {
+		panic("bug: an expression was not checked: " + err.Error())
+	}
+	return eval
+}
+
+// argument compiles an operand of the given type. A constant is converted once.
+func (c *calculator) argument(e *Expr, want byte) operand {
+	if e.Op == OpConstant {
+		if v, ok := convertConstant(e.Value, want); ok {
+			return operand{at: &v}
+		}
+	}
+	return c.operand(e)
+}
+
+// argumentTypes describes the letters of function.takes.
+var argumentTypes = map[byte]string{
+	'a': "any value",
+	'b': "a condition",
+	'n': "a number",
+	'i': "an integer",
+	's': "text",
+	't': "a time",
+	'd': "an interval",
+	'q': "a number or an interval",
+	'w': "a number, a time or an interval",
+	'l': "text or an array",
+}
+
+// convertArgument gives a value that is not NULL the type that a function wants, if it can have it.
+func convertArgument(v *Value, want byte) (ok bool) {
+	switch want {
+	case 'b':
+		return v.kind == Bool
+	case 'n':
+		return v.isNumber()
+	case 'i':
+		if v.kind == Int || !v.isNumber() {
+			return v.kind == Int
+		}
+		f := v.Float()
+		*v = IntValue(int64(max(-1<<62, min(f, 1<<62)))) // no function tells larger ones apart
+		return f == math.Trunc(f)
+	case 's':
+		return v.isText()
+	case 't':
+		*v, ok = v.toTime()
+		return ok
+	case 'd':
+		return v.kind == Duration
+	case 'q':
+		return v.summable()
+	case 'w':
+		return v.summable() || convertArgument(v, 't')
+	case 'l':
+		return v.isText() || v.isArray()
+	}
+	return true
+}
+
+// convertConstant is convertArgument for a constant, which may be a number, a time or an interval in quotes.
+func convertConstant(v Value, want byte) (Value, bool) {
+	if converted := v; v.kind <= Null || convertArgument(&converted, want) {
+		return converted, true
+	}
+	v = readQuoted(v)
+	ok := v.kind != Missing && convertArgument(&v, want)
+	return v, ok
+}
+
+// readQuoted is what else a text constant can be: a number, a time, an interval or a truth value. Otherwise it is
+// Missing.
+func readQuoted(v Value) Value {
+	if v.kind != String {
+		return Value{}
+	}
+	for _, read := range []func([]byte) (Value, bool){parseNumber, parseTime, parseIntervalText, parseBool} {
+		if other, ok := read(v.text); ok {
+			return other
+		}
+	}
+	return Value{}
+}
+
+func (v *Value) isText() bool { return v.kind == String || v.kind == Bytes }
+
+func (v *Value) isArray() bool { return v.kind == JSON && v.text[0] == '[' }
