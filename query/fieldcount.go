@@ -153,6 +153,9 @@ func numeral(text []byte) bool {
 
 // fieldCounts returns those of one side, where a key is unusable if the other side lacks its type.
 func (j *joiner) fieldCounts(side uint8) FieldCounts {
+	if j.program != nil { // see selectCounts
+		return nil
+	}
 	counts := slices.Clone(j.counted[side])
 	for i, place := range j.readers[side].keys {
 		c, other := counts.at(place), j.counted[1-side].at(j.readers[1-side].keys[i])

@@ -20,6 +20,8 @@ type Join struct {
 	missingEmpty bool // what is missing is left out, and not null
 	rows         int
 	driverFirst  bool // the driver is read up to its limit first, so that the other side need not be remembered
+
+	program *Program // if it is a statement's
 }
 
 // JoinResult is the result of a run.

@@ -52,7 +52,7 @@ type joiner struct {
 	closed  [2]bool // no message of the side will come
 	buf     joinBuffer
 	chain   []int32
-	asked   int  // messages that were asked for their nearest, until somebody sets it back
+	asked   int  // messages that were asked for their nearest or were no partner, until somebody sets it back
 	row     pair // that is made
 
 	disorderMs int64 // the most that a message was behind the latest of its side
@@ -64,6 +64,8 @@ type joiner struct {
 	// emit takes a row, which it must copy. False: it has no space, and the row is as good as not made; the joiner
 	// stops where it is and is asked only for unfinished afterwards.
 	emit func(*pair) bool
+	// accepts decides whether two messages with equal keys, within the window, are a pair. Nil: they are.
+	accepts func(*pair) bool
 	// open is told of messages that may lack a row: those that emit had no space for, and those that a message to come
 	// may join. May be nil.
 	open func(side uint8, partition PartitionKey, offset uint64)
@@ -88,7 +90,13 @@ func (j *joiner) push(side uint8, m *Message) bool {
 	t, r := &j.tallies[side], j.readers[side]
 	t.scanned++
 	j.lastDrop = drop{}
-	if why := r.read(m); why != nil {
+	switch why := r.read(m); why {
+	case nil:
+	case errUnwanted:
+		return true
+	case errUntimed:
+		return j.emitUnmatched(&joinEntry{timeMs: r.timeMs, side: side}, nil, r.render(false))
+	default:
 		t.firstSkipped.note(m, why)
 		t.skipped++
 		j.lastDrop.why = why
@@ -99,7 +107,7 @@ func (j *joiner) push(side uint8, m *Message) bool {
 		j.disorderMs = max(j.disorderMs, t.latestMs-r.timeMs)
 	}
 	j.advance(side, r.timeMs) // first: after Adopt with less lateness, it can move the horizon past the message
-	if r.timeMs < j.horizon {
+	if r.timeMs < j.horizon && !r.unwanted {
 		t.late++
 		j.lastDrop.late = true
 		return true
@@ -111,7 +119,7 @@ func (j *joiner) push(side uint8, m *Message) bool {
 		timeMs: r.timeMs, offset: m.Offset, topic: m.Topic, partition: m.Partition, side: side, ordinal: t.ordinal(),
 	}
 	switch {
-	case !r.keyed && !j.outer[side]:
+	case r.unwanted, !r.keyed && !j.outer[side]:
 		return true
 	case !r.keyed:
 		return j.emitUnmatched(&e, r.key, r.render(j.missingEmpty))
@@ -173,7 +181,12 @@ func (j *joiner) joinWaiting(e *joinEntry, key, shown []byte) bool {
 		if o.timeMs > e.timeMs+j.sizeMs {
 			break
 		}
-		if !j.joined(e, shown, slot) {
+		p := j.pairOf(e, shown, slot)
+		if j.accepts != nil && !j.accepts(p) {
+			j.asked++
+			continue
+		}
+		if !j.emit(p) {
 			return false
 		}
 		e.matched = true
@@ -261,7 +274,7 @@ func (j *joiner) decide(slot int32) (againMs int64, ok bool) {
 		if certain := max(e.timeMs, o.timeMs) + distance(e, o); certain >= j.horizon {
 			return certain, true
 		}
-		if !j.joined(e, j.buf.shown(last), nearest) {
+		if !j.emit(j.pairOf(e, j.buf.shown(last), nearest)) {
 			return 0, false
 		}
 		j.buf.match(e)
@@ -313,13 +326,13 @@ func closer(e, x, y *joinEntry) bool {
 
 func distance(e, o *joinEntry) int64 { return max(e.timeMs-o.timeMs, o.timeMs-e.timeMs) }
 
-// joined emits the row of a message and one that waits.
-func (j *joiner) joined(e *joinEntry, shown []byte, slot int32) bool {
+// pairOf is the row of a message and one that waits.
+func (j *joiner) pairOf(e *joinEntry, shown []byte, slot int32) *pair {
 	p := &j.row
 	p.key = j.buf.key(slot)
 	p.sides[e.side] = e.half(shown)
 	p.sides[1-e.side] = j.buf.entries.at(slot).half(j.buf.shown(slot))
-	return j.emit(p)
+	return p
 }
 
 // emitUnmatched emits the row of a message without a partner.

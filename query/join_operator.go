@@ -24,11 +24,13 @@ type joinOperator struct {
 }
 
 // Operator makes the join run continuously.
-func (j *Join) Operator() (Operator, error) {
+func (j *Join) Operator() (Operator, error) { return newJoinOperator(j), nil }
+
+func newJoinOperator(j *Join) *joinOperator {
 	o := &joinOperator{joiner: newJoiner(j, pushedBytesMax), render: newRowRenderer(j)}
 	o.emit = o.emitRow
 	o.enough = func() bool { return o.bytes >= finalizedBytesEnough }
-	return o, nil
+	return o
 }
 
 // Upgrade implements Operator.

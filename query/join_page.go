@@ -23,7 +23,7 @@ const (
 // A pass forgets messages older than the watermark. If it then meets a message that needed one of them, the join starts
 // over with more lateness, so out-of-order input costs memory, not rows.
 func (j *Join) Run(l Limits, left, right iter.Seq[*Message]) (*JoinResult, error) {
-	r, err := j.pass(l, left, right)
+	r, err := j.pass(l, left, right, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -48,11 +48,15 @@ func (j *Join) driver() uint8 {
 	return leftSide
 }
 
-// pass runs the join with as much lateness as its messages turn out to need.
-func (j *Join) pass(l Limits, left, right iter.Seq[*Message]) (*joinRun, error) {
+// pass runs the join with as much lateness as its messages turn out to need. prepare, if not nil, is given each run
+// before it begins.
+func (j *Join) pass(l Limits, left, right iter.Seq[*Message], prepare func(*joinRun)) (*joinRun, error) {
 	wider := *j
 	for n := 0; ; n++ {
 		r := newJoinRun(&wider, l)
+		if prepare != nil {
+			prepare(r)
+		}
 		if _, err := r.run(left, right); err != nil || !r.dropped() {
 			r.disordered = r.disordered || n > 0
 			return r, err
@@ -96,7 +100,7 @@ func (r *joinRun) page(left, right iter.Seq[*Message]) (*joinRun, error) {
 		j.driverFirst = j.latenessMs == anyLatenessMs
 		p.buf = joinBuffer{} // one pass at a time has the memory
 		var err error
-		if p, err = j.pass(r.limits, left, right); err != nil {
+		if p, err = j.pass(r.limits, left, right, nil); err != nil {
 			return nil, err
 		}
 	}

@@ -10,6 +10,9 @@ type joinSide struct {
 	ts      int     // place of the event time, -1: the log's time
 	project []named // empty: whole messages
 	limit   int     // messages
+
+	program *Program // if it is a statement's; then keys and ts only say whether there are any
+	number  int      // of its table there
 }
 
 // sideRequest is what a request says about a side, and where.
@@ -74,12 +77,17 @@ type sideReader struct {
 	row    []byte
 	topic  string
 
-	topicText []byte // see setTopic
+	topicText []byte      // see setTopic
+	sql       *selectSide // nil in the JSON form
+	unwanted  bool        // it is in no row, not even in an outer join
 
 	rowMax int // bytes of row beyond which it is not finished, because no result has space for it
 }
 
 func newSideReader(s *joinSide, rowMax int) *sideReader {
+	if s.program != nil { // see joiner.feed
+		return nil
+	}
 	return &sideReader{
 		joinSide: s, rowMax: rowMax, decoder: s.format.NewDecoder(s.fields.paths),
 		values: make([]Value, len(s.fields.paths)),
@@ -88,6 +96,9 @@ func newSideReader(s *joinSide, rowMax int) *sideReader {
 
 // read takes a message, or says why it is skipped.
 func (r *sideReader) read(m *Message) error {
+	if r.sql != nil {
+		return r.readSelect(m)
+	}
 	if err := r.decoder.Decode(m.Value, r.values); err != nil {
 		clear(r.values)
 		return err
@@ -109,6 +120,9 @@ func (r *sideReader) read(m *Message) error {
 
 // Clock returns the clock of a source: 0 is left, 1 is right.
 func (j *Join) Clock(source int) Clock {
+	if j.program != nil {
+		return j.program.Clock(source)
+	}
 	if j.sides[source].ts < 0 {
 		return nil
 	}
@@ -128,7 +142,13 @@ func (r *sideReader) formerKey() (key []byte) {
 }
 
 // work is what was done for the last message besides reading its bytes.
-func (r *sideReader) work() int { return r.decoder.Work() + len(r.row) }
+func (r *sideReader) work() int {
+	n := r.decoder.Work() + len(r.row)
+	if r.sql != nil {
+		n += r.sql.calc.work()
+	}
+	return n
+}
 
 func (r *sideReader) readTime(m *Message) bool {
 	if r.ts < 0 {
@@ -148,6 +168,10 @@ func joins(v Value) bool {
 // render renders what a row holds of the message that was read last. It is valid until the next call.
 func (r *sideReader) render(leaveMissingOut bool) []byte {
 	r.row = r.row[:0]
+	if r.sql != nil {
+		r.row = r.sql.reader.appendKept(r.row)
+		return r.row
+	}
 	if len(r.project) == 0 {
 		r.row = r.fields.topic.appendWhole(r.row, r.decoder, r.topic, r.rowMax)
 		return r.row

@@ -15,6 +15,7 @@ import (
 type LookupTable struct {
 	encode  func(b []byte, m *Message) ([]byte, error)
 	meaning string
+	columns *columnCounts // of what encode has read
 
 	arena      arena
 	entries    keyTable[lookupEntry]

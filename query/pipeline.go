@@ -23,7 +23,9 @@ type queryOperator struct {
 	newest  int64        // the latest event time
 	counts  Counts
 	row     []byte
+	key     []byte
 	scan    jsonscan.Scanner
+	closed  *closedRows // of a statement with groups
 
 	firstSkipped Skip
 	counted      FieldCounts
@@ -32,8 +34,8 @@ type queryOperator struct {
 	full         func() bool // may be nil
 	openMax      int         // bytes of open windows, until it is upgraded
 	upgraded     bool
-	clock        *evaluator // of Clock; nil until it is needed
-	worked       bool       // since the last Shrink
+	clock        Clock // nil until it is needed
+	worked       bool  // since the last Shrink
 
 	unloaded uint64 // cells that Load has yet to be given
 	loading  int32  // the group of the last one
@@ -63,7 +65,10 @@ func (o *queryOperator) Upgrade() {
 
 // MemoryBytes implements Operator.
 func (o *queryOperator) MemoryBytes() int {
-	n := operatorBaseBytes + len(o.values)*operatorPathBytes + cap(o.row)
+	n := operatorBaseBytes + len(o.values)*operatorPathBytes + cap(o.row) + cap(o.key)
+	if o.closed != nil {
+		n += o.closed.readyBytes
+	}
 	if a := o.groups; a != nil {
 		n += a.footprint().held + cap(a.key) + cap(a.formerKey) + cap(a.canonical.out) + cap(a.canonical.spare)
 		n += 4 * (cap(a.near) + cap(a.ofRow))
@@ -77,8 +82,12 @@ func (o *queryOperator) Shrink() {
 	if !o.worked {
 		return
 	}
-	o.evaluator = newEvaluator(o.q)
-	o.row = nil
+	if o.sql != nil {
+		o.shrinkSelect()
+	} else {
+		o.evaluator = newEvaluator(o.q)
+	}
+	o.row, o.key = nil, nil
 	o.worked = false
 	if o.groups != nil {
 		o.groups = o.groups.shrunk()
@@ -125,18 +134,33 @@ func (o *queryOperator) Counts() Counts { return o.counts }
 func (o *queryOperator) FirstSkipped() [2]Skip { return [2]Skip{o.firstSkipped} }
 
 // Unusable implements Counted.
-func (o *queryOperator) Unusable() [2]map[string]int { return [2]map[string]int{o.counted.unusable()} }
+func (o *queryOperator) Unusable() [2]map[string]int {
+	if o.sql != nil {
+		return [2]map[string]int{o.sql.counts.unusableByText()}
+	}
+	return [2]map[string]int{o.counted.unusable()}
+}
 
 // Clock implements Windowed.
 func (o *queryOperator) Clock(int) Clock {
-	if o.q.window.tsField < 0 {
+	if o.q.window.tsField < 0 && (o.sql == nil || o.sql.time == nil) {
 		return nil
 	}
 	return func(m *Message) (int64, bool) {
 		if o.clock == nil {
-			o.clock = newEvaluator(o.q)
+			o.clock = o.q.clock()
 		}
-		e := o.clock
+		return o.clock(m)
+	}
+}
+
+// clock is for a query whose window has a time of its own.
+func (q *Query) clock() Clock {
+	if q.program != nil {
+		return q.program.Clock(0)
+	}
+	e := newEvaluator(q)
+	return func(m *Message) (int64, bool) {
 		if e.decoder.Decode(m.Value, e.values) != nil {
 			return 0, false
 		}
@@ -180,6 +204,9 @@ func (o *queryOperator) LatenessMs() int64 { return o.q.window.lateness }
 
 // NextDue implements Windowed.
 func (o *queryOperator) NextDue(int) (int64, bool) {
+	if o.closed != nil && len(o.closed.ready) > 0 {
+		return o.newest, true
+	}
 	g := o.groups.next()
 	if g == nil {
 		return 0, false
@@ -247,6 +274,9 @@ func (o *queryOperator) Push(_ int, m *Message, emit func(Row)) error {
 
 // pass gives a match out as it is.
 func (o *queryOperator) pass(m *Message, emit func(Row)) error {
+	if o.sql != nil {
+		return o.passSelect(m, emit)
+	}
 	o.row = o.appendRow(o.row[:0], rowBytesMax)
 	if len(o.row) > rowBytesMax {
 		return errRowTooLarge(m)
@@ -278,6 +308,11 @@ func (o *queryOperator) PauseWhen(full func() bool) { o.full = full }
 
 // Pending implements Flusher.
 func (o *queryOperator) Pending() bool {
+	return o.due() || (o.closed != nil && len(o.closed.ready) > 0)
+}
+
+// due reports whether the watermark has passed a window that is still open.
+func (o *queryOperator) due() bool {
 	if o.groups == nil {
 		return false
 	}
@@ -287,7 +322,10 @@ func (o *queryOperator) Pending() bool {
 
 // Flush implements Flusher.
 func (o *queryOperator) Flush(emit func(Row)) error {
-	for o.Pending() && (o.full == nil || !o.full()) {
+	if o.closed != nil {
+		return o.flushSelect(emit)
+	}
+	for o.due() && (o.full == nil || !o.full()) {
 		if err := o.closeNext(emit); err != nil {
 			return err
 		}

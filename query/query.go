@@ -25,6 +25,8 @@ type Query struct {
 	project  []named // empty: whole messages
 	emitRows int
 	limit    int // messages
+
+	program *Program // if it is a statement's; then it has only a window, groups and measures
 }
 
 // named is a field in the output: where its value is, and the text `"name":` before it.

@@ -40,7 +40,8 @@ type evaluator struct {
 	why     error   // the message at hand is skipped
 	topic   string  // of the message at hand
 
-	topicText []byte // see setTopic
+	topicText []byte     // see setTopic
+	sql       *selectRow // nil in the JSON form
 }
 
 // verdict is what a message is to a query.
@@ -58,6 +59,9 @@ func newEvaluator(q *Query) *evaluator {
 
 // evaluate decodes and judges a message.
 func (e *evaluator) evaluate(m *Message) verdict {
+	if e.sql != nil {
+		return e.evaluateSelect(m)
+	}
 	if e.why = e.decoder.Decode(m.Value, e.values); e.why != nil {
 		clear(e.values)
 		return skipped
@@ -83,6 +87,10 @@ func (e *evaluator) resolve(m *Message) {
 
 // timeOf finds a message's event time.
 func (e *evaluator) timeOf(m *Message) {
+	if e.sql != nil && e.sql.time != nil {
+		e.time, e.timed = instantOf(*e.sql.time())
+		return
+	}
 	if place := e.q.window.tsField; place >= 0 {
 		e.time, e.timed = instantOf(e.values[place])
 		return
@@ -118,6 +126,7 @@ type execution struct {
 	groups *aggregation // nil: nothing is measured
 	files  FileDecoder  // nil: a message is one record
 	result Result
+	show   func(*Message) (fits bool, err error) // adds the row of a match
 
 	partition PartitionKey // of the last message that was looked at
 	next      uint64       // offset behind it
@@ -129,6 +138,7 @@ type execution struct {
 func (q *Query) Run(l Limits, messages iter.Seq[*Message]) (*Result, error) {
 	r := &execution{evaluator: newEvaluator(q), limits: l.within(q)}
 	r.files, _ = r.decoder.(FileDecoder)
+	r.show = r.addRow
 	r.result.Next = make(map[PartitionKey]uint64)
 	r.result.Fields = newFieldCounts(q.fields, q.filter, q.measures)
 	// So every run gets on by a message, unless its filter is made to take long.
@@ -198,7 +208,7 @@ func (r *execution) takeRecord(m *Message, shown bool) (limit string, err error)
 		return "time", nil
 	}
 	if what == matched && shown {
-		if fits, err := r.addRow(m); !fits {
+		if fits, err := r.show(m); !fits {
 			return "output", err
 		}
 	}
@@ -241,6 +251,9 @@ func (r *execution) expired(m *Message) bool {
 		return false
 	}
 	r.unread += r.decoder.Work() // of the message before
+	if r.sql != nil {
+		r.unread += r.sql.calc.work()
+	}
 	if r.unasked < expiryMessages && r.unread < expiryBytes {
 		r.unasked++
 		r.unread += len(m.Value)
@@ -300,12 +313,7 @@ func (r *execution) finish() (*Result, error) {
 		return &r.result, nil
 	}
 	a := r.groups
-	if a.q.window.none() && len(a.q.groups) == 0 { // the one global group is there without messages, too
-		a.cellOf(a.groupOf(nil), 0, 0)
-	}
-	for id := range a.groups.count { // none has been removed
-		a.schedule(id)
-	}
+	a.closeAll()
 	for g := a.next(); g != nil; g = a.next() {
 		if len(r.result.aggregates) > 0 {
 			r.result.aggregates = append(r.result.aggregates, ',')
@@ -320,6 +328,16 @@ func (r *execution) finish() (*Result, error) {
 		}
 	}
 	return &r.result, nil
+}
+
+// closeAll makes all windows of a batch run ready to be shown.
+func (a *aggregation) closeAll() {
+	if a.q.window.none() && len(a.q.groups) == 0 { // the one global group is there without messages, too
+		a.cellOf(a.groupOf(nil), 0, 0)
+	}
+	for id := range a.groups.count { // none has been removed
+		a.schedule(id)
+	}
 }
 
 // errAggregatesTooLarge: one message can be in a thousand windows, and of each the largest.

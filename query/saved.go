@@ -78,6 +78,9 @@ func (q *Query) meaning() meaning {
 	if len(q.measures) == 0 {
 		return meaning{{"whether it aggregates", "matches"}}
 	}
+	if q.program != nil {
+		return q.program.windowsMeaning()
+	}
 	var groups, measures []string
 	for _, g := range q.groups {
 		groups = append(groups, q.fields.pathAt(g.place))
@@ -96,6 +99,9 @@ func (q *Query) meaning() meaning {
 
 // meaning leaves out the type, the lateness and the time options.
 func (j *Join) meaning() meaning {
+	if j.program != nil {
+		return j.program.joinMeaning()
+	}
 	m := meaning{
 		{"whether it joins", "join"},
 		{"window.size_ms", fmt.Sprint(j.sizeMs)},
@@ -124,7 +130,10 @@ func (j *Join) meaning() meaning {
 
 // meaningOf takes any operator of this package.
 func meaningOf(op Operator) meaning {
-	if o, ok := op.(*joinOperator); ok {
+	switch o := op.(type) {
+	case *joinOperator:
+		return o.meaning()
+	case *selectJoinOperator:
 		return o.meaning()
 	}
 	return op.(*queryOperator).q.meaning()

@@ -1,0 +1,228 @@
+package query
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+)
+
+// Program is a compiled Select. It is immutable.
+//
+// It runs on the parts that the JSON form runs on: a Query has its window, groups and measures, and a Join its pairs.
+// What it adds are expressions before them (select_row.go) and after them (select_output.go). A row is one slice:
+//
+//	the slots of each table | the computed group keys and arguments of aggregates
+type Program struct {
+	Select
+	layouts  []*tableLayout
+	bases    []int // the first slot of each table, and then that of computed
+	computed []*Expr
+	query    *Query
+	join     *Join // nil: there is one table in From
+
+	timeLayout *tableLayout // for WindowTime alone, if that reads only the first table
+}
+
+// Compile binds s to a format for each of its Tables. The error is a *RequestError.
+func (s *Select) Compile(formats []Format) (*Program, error) {
+	p := &Program{Select: *s, bases: []int{0}}
+	if p.Join != nil && p.Window != nil && p.WindowTime == nil {
+		p.WindowTime = logTime(0)
+	}
+	ofRow := p.rowExprs()
+	for i, t := range p.Tables() {
+		var ofMessage []*Expr
+		if i < len(p.From) && p.Join != nil {
+			side := &p.Join.Sides[i]
+			ofMessage = append([]*Expr{side.Time, side.Filter}, side.Keys...)
+		}
+		l, err := newTableLayout(t, i, formats[i], ofMessage, ofRow)
+		if err != nil {
+			return nil, err
+		}
+		p.layouts, p.bases = append(p.layouts, l), append(p.bases, p.bases[i]+l.size())
+	}
+	if err := p.compileQuery(); err != nil {
+		return nil, err
+	}
+	if p.PerWindow {
+		if err := p.checkPerWindow(); err != nil {
+			return nil, err
+		}
+	}
+	if p.Join != nil {
+		p.compileJoin()
+		return p, nil
+	}
+	var err error
+	p.timeLayout, err = newTableLayout(&p.From[0], 0, formats[0], []*Expr{p.WindowTime}, nil)
+	return p, err
+}
+
+func logTime(table int) *Expr { return &Expr{Op: OpMeta, Table: table, Name: MetaTime, Text: MetaTime} }
+
+// rowExprs lists the expressions that are evaluated after the join. Some are nil.
+func (p *Program) rowExprs() []*Expr {
+	all := []*Expr{p.Where, p.WindowTime}
+	if p.Join != nil {
+		all = append(all, p.Join.On)
+	}
+	for _, l := range p.Lookups {
+		all = append(all, l.Key, l.On)
+	}
+	for _, c := range slices.Concat(p.Groups, p.Columns) {
+		all = append(all, c.Expr)
+	}
+	for _, a := range p.Aggregates {
+		all = append(all, a.Args...)
+	}
+	for _, k := range p.Order {
+		all = append(all, k.Expr)
+	}
+	return all
+}
+
+func (p *Program) compileQuery() (err error) {
+	q := &Query{program: p, fields: new(fieldSet), limit: scanMax}
+	p.query = q
+	if q.window, err = p.Window.compile(nil); err != nil {
+		return err
+	}
+	if p.Join == nil { // else the join waits for late messages
+		q.window.lateness = p.AllowedLatenessMs
+	}
+	if !p.Grouped {
+		return nil
+	}
+	places := map[string]int{}
+	for _, g := range p.Groups {
+		q.groups = append(q.groups, named{place: p.place(g.Expr, places), name: g.Name})
+	}
+	calls := p.Aggregates
+	if len(calls) == 0 { // a group exists through its measures
+		calls = []AggregateCall{{Name: "count"}}
+	}
+	for i := range calls {
+		var args []int
+		for _, arg := range calls[i].Args {
+			args = append(args, p.place(arg, places))
+		}
+		q.measures = append(q.measures, newCallMeasure(&calls[i], args))
+		q.measures[i].first = i
+	}
+	return nil
+}
+
+// place returns the slot in which a row has the value of e. known has those that are computed.
+func (p *Program) place(e *Expr, known map[string]int) int {
+	if e.Op == OpField || e.Op == OpMeta {
+		return p.slot(e)
+	}
+	text := e.Canonical()
+	if _, ok := known[text]; !ok {
+		known[text] = p.size()
+		p.computed = append(p.computed, e)
+	}
+	return known[text]
+}
+
+// slot is where a row has a column.
+func (p *Program) slot(leaf *Expr) int { return p.bases[leaf.Table] + p.layouts[leaf.Table].slot(leaf) }
+
+// size is the number of slots in a row.
+func (p *Program) size() int { return p.bases[len(p.layouts)] + len(p.computed) }
+
+func (p *Program) compileJoin() {
+	p.join = &Join{program: p, sizeMs: p.Join.SizeMs, latenessMs: p.AllowedLatenessMs}
+	for i := range p.Join.Sides {
+		side := &p.Join.Sides[i]
+		p.join.outer[i] = side.Outer
+		p.join.sides[i] = joinSide{
+			program: p, number: i, fields: new(fieldSet), keys: make([]int, len(side.Keys)), limit: scanMax,
+		}
+		if side.Time == nil {
+			p.join.sides[i].ts = -1
+		}
+	}
+}
+
+// ranksRows reports whether a row's place in the result depends on other rows.
+func (p *Program) ranksRows() bool {
+	return p.Distinct || p.Order != nil || p.Limit >= 0 || p.Offset > 0
+}
+
+// checkPerWindow refuses to rank the rows of each window where there are no common windows.
+func (p *Program) checkPerWindow() error {
+	if w := &p.query.window; p.ranksRows() && (w.none() || w.sessions()) {
+		return badQuery("DISTINCT, ORDER BY, LIMIT and OFFSET", "apply to each window here, which needs TUMBLE or HOP")
+	}
+	return nil
+}
+
+// NewTables returns an empty table for each of Lookups.
+func (p *Program) NewTables() (tables []*LookupTable) {
+	for i, l := range p.layouts[len(p.From):] {
+		r := newTableReader(l, make([]Value, l.size()), newColumnCounts(l))
+		decode, _ := json.Marshal(p.Lookups[i].Decode) // it has only texts and numbers
+		t := newLookupTable(r.appendRow, l.keptMeaning()+string(decode))
+		t.columns = r.counts
+		tables = append(tables, t)
+	}
+	return tables
+}
+
+// Clock returns the clock of a table in From: its time in the join, or else that of the window.
+func (p *Program) Clock(source int) Clock {
+	layout, time := p.timeLayout, p.WindowTime
+	if p.Join != nil {
+		layout, time = p.layouts[source], p.Join.Sides[source].Time
+	}
+	if time == nil {
+		return nil
+	}
+	r := newTableReader(layout, make([]Value, layout.size()), nil)
+	calc := newCalculator(r.values, layout.slot, func(*Expr) {})
+	value := calc.value(time)
+	return func(m *Message) (int64, bool) {
+		if r.read(r.decoder, m) != nil {
+			return 0, false
+		}
+		calc.reset()
+		at, ok := instantOf(*value())
+		return at.ms, ok
+	}
+}
+
+// windowsMeaning leaves out what is evaluated before a row is in a window, and after the window has closed.
+func (p *Program) windowsMeaning() meaning {
+	var groups, calls []string
+	for _, g := range p.Groups {
+		groups = append(groups, g.Expr.Canonical())
+	}
+	for _, a := range p.Aggregates {
+		calls = append(calls, fmt.Sprint(a.Fraction, " ", (&Expr{Op: a.Name, Args: a.Args}).Canonical()))
+	}
+	return meaning{
+		{"whether it aggregates, or is written in SQL", "SQL windows"},
+		{"the window's type or length", fmt.Sprint(p.query.window.size, p.query.window.advance)},
+		{"the window's time", p.WindowTime.Canonical()},
+		{"GROUP BY", fmt.Sprintf("%q", groups)},
+		{"the aggregates or their order", fmt.Sprintf("%q", calls)},
+	}
+}
+
+// joinMeaning leaves out the type of the join, and its other conditions.
+func (p *Program) joinMeaning() meaning {
+	m := meaning{
+		{"whether it joins, or is written in SQL", "SQL join"},
+		{"the join's interval", fmt.Sprint(p.Join.SizeMs)},
+	}
+	for i, side := range p.Join.Sides {
+		l := p.layouts[i]
+		m = append(m,
+			setting{"the join's keys", (&Expr{Op: "keys", Args: side.Keys}).Canonical()},
+			setting{"the join's time", side.Time.Canonical()},
+			setting{"the columns that it uses of " + l.name, l.keptMeaning()})
+	}
+	return m
+}

@@ -1,0 +1,207 @@
+package query
+
+import (
+	"fmt"
+	"math/bits"
+	"slices"
+	"strconv"
+	"strings"
+
+	"ayder/internal/jsonscan"
+	"ayder/internal/typo"
+)
+
+// Limits of the search for the field that a misspelt column means.
+const (
+	sampleBytesMax = 64 << 10 // of a message
+	sampleNamesMax = 256      // of its fields
+	sampleColumns  = 8        // that are looked for in it
+)
+
+// Warner is an Operator that can tell of likely mistakes in its definition. Like FirstSkipped, that is not part of its
+// state.
+type Warner interface{ Warnings() []string }
+
+// selectCounts explain the nulls in a statement's rows.
+type selectCounts struct {
+	tables   []*columnCounts
+	row      uint64 // counts up, so that an expression which is used twice is counted once
+	unusable map[string]*unusableCount
+	join     *IntervalJoin
+	keys     [2][]mix // the types that each key of the join has had
+}
+
+type unusableCount struct {
+	rows    int
+	lastRow uint64
+}
+
+// newSelectCounts takes those of lookups from their tables.
+func newSelectCounts(p *Program, tables []*LookupTable) *selectCounts {
+	c := &selectCounts{unusable: map[string]*unusableCount{}, join: p.Join}
+	for side := 0; p.Join != nil && side < len(c.keys); side++ {
+		c.keys[side] = make([]mix, len(p.Join.Sides[side].Keys))
+	}
+	for _, l := range p.layouts[:len(p.From)] {
+		c.tables = append(c.tables, newColumnCounts(l))
+	}
+	for _, t := range tables {
+		c.tables = append(c.tables, t.columns)
+	}
+	return c
+}
+
+// noteUnusable counts that e had a value which did not fit its use.
+func (c *selectCounts) noteUnusable(e *Expr) {
+	n := c.unusable[e.Text]
+	if n == nil {
+		n = new(unusableCount)
+		c.unusable[e.Text] = n
+	} else if n.lastRow == c.row {
+		return
+	}
+	n.rows++
+	n.lastRow = c.row
+}
+
+// unusableByText is nil if there were no such values.
+func (c *selectCounts) unusableByText() map[string]int {
+	all := map[string]int{}
+	for text, n := range c.unusable {
+		all[text] = n.rows
+	}
+	for _, t := range c.tables {
+		for _, column := range t.columns {
+			if column.notTimes > 0 {
+				all[column.name] += column.notTimes
+			}
+		}
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	return all
+}
+
+// missingByText has the columns that some messages lack.
+func (c *selectCounts) missingByText() map[string]int {
+	all := map[string]int{}
+	for _, t := range c.tables {
+		for _, column := range t.columns {
+			if column.missing > 0 {
+				all[column.name] = column.missing
+			}
+		}
+	}
+	return all
+}
+
+// warnings name the columns that no message has had, and keys that cannot match.
+func (c *selectCounts) warnings() (list []string) {
+	for _, t := range c.tables {
+		for _, column := range t.columns {
+			if t.messages == 0 || column.missing < t.messages {
+				continue
+			}
+			text := fmt.Sprintf("no message that was read of %s has the column %s", t.table, column.name)
+			switch {
+			case column.meant != "":
+				text += "; did you mean " + column.meant + "?"
+			case strings.HasPrefix(column.name, `"`):
+				text += "; text takes single quotes"
+			}
+			list = append(list, text)
+		}
+	}
+	return append(list, c.keyWarnings()...)
+}
+
+// columnCounts count the messages of a table that lack each column.
+type columnCounts struct {
+	table    string
+	messages int
+	columns  []columnCount
+}
+
+type columnCount struct {
+	named
+	path     string
+	missing  int
+	notTimes int    // values of a field that is declared a time
+	meant    string // a similar field, while no message has had this one
+}
+
+func newColumnCounts(l *tableLayout) *columnCounts {
+	c := &columnCounts{table: l.name}
+	for _, column := range l.columns {
+		c.columns = append(c.columns, columnCount{named: column, path: strings.Join(l.fields.paths[column.place], ".")})
+	}
+	return c
+}
+
+// note counts the message that d has decoded into values.
+func (c *columnCounts) note(values []Value, d Decoder) {
+	c.messages++
+	for i := range c.columns {
+		column := &c.columns[i]
+		if v := &values[column.place]; v.kind == Missing {
+			column.missing++
+		} else if v.variant == notATime {
+			column.notTimes++
+		}
+	}
+	if bits.OnesCount(uint(c.messages)) == 1 { // a few messages, ever further apart
+		c.suggest(d)
+	}
+}
+
+// suggest looks in the message at hand for what the columns may mean that no message has had.
+func (c *columnCounts) suggest(d Decoder) {
+	var names []string
+	left := sampleColumns
+	for i := range c.columns {
+		column := &c.columns[i]
+		if column.missing < c.messages || column.meant != "" {
+			continue
+		}
+		if left == sampleColumns {
+			if text := d.AppendJSON(nil, sampleBytesMax); len(text) <= sampleBytesMax {
+				names = appendFieldNames(nil, "", text[jsonscan.SkipSpace(text, 0):])
+			}
+		}
+		column.meant = typo.Nearest(column.path, names)
+		if at := slices.IndexFunc(names, func(n string) bool { return strings.HasSuffix(n, "."+column.path) }); at >= 0 {
+			column.meant = names[at]
+		}
+		if left--; left == 0 {
+			return
+		}
+	}
+}
+
+// appendFieldNames appends the paths of the members of a JSON value, and of the objects in it.
+func appendFieldNames(names []string, prefix string, value []byte) []string {
+	if value[0] != '{' {
+		return names
+	}
+	for name, member := range members(value) {
+		path := prefix + string(unquoted(name))
+		if len(names) == sampleNamesMax || len(path) > nameBytesMax {
+			break
+		}
+		names = appendFieldNames(append(names, path), path+".", member)
+	}
+	return names
+}
+
+// appendCounts appends `,"name":{…}`.
+func appendCounts(b []byte, name string, counts map[string]int) []byte {
+	b = append(append(append(b, ','), memberLabel(name)...), '{')
+	for i, key := range sortedNames(counts) {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = strconv.AppendInt(append(b, memberLabel(key)...), int64(counts[key]), 10)
+	}
+	return append(b, '}')
+}

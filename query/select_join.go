@@ -1,0 +1,278 @@
+package query
+
+import (
+	"errors"
+	"fmt"
+	"math"
+)
+
+// selectSide evaluates what a statement's join needs of the messages of one side. It belongs to one goroutine.
+type selectSide struct {
+	*JoinedSide
+	reader *tableReader
+	counts *selectCounts
+	calc   *calculator
+	filter func() bool
+	time   func() *Value // nil: the log's time
+	keys   []func() *Value
+}
+
+// What a message can be to a statement's join, besides one with a time or one that is skipped.
+var (
+	errUnwanted = errors.New("the message has no time, and is in no row anyway")
+	errUntimed  = errors.New("the message has no time, and so has a row without a partner")
+)
+
+// newSelectSideReader is newSideReader for a Program's join.
+func newSelectSideReader(s *joinSide, counts *selectCounts) *sideReader {
+	l := s.program.layouts[s.number]
+	side := &selectSide{JoinedSide: &s.program.Join.Sides[s.number], counts: counts}
+	side.reader = newTableReader(l, make([]Value, l.size()), counts.tables[s.number])
+	side.calc = newCalculator(side.reader.values, l.slot, counts.noteUnusable)
+	side.filter = side.calc.testIfAny(side.Filter)
+	if side.Time != nil {
+		side.time = side.calc.value(side.Time)
+	}
+	for _, key := range side.Keys {
+		side.keys = append(side.keys, side.calc.value(key))
+	}
+	return &sideReader{joinSide: s, decoder: side.reader.decoder, values: side.reader.values, sql: side}
+}
+
+// readSelect is read for a Program's join.
+func (r *sideReader) readSelect(m *Message) error {
+	s := r.sql
+	s.calc.reset()
+	s.counts.row++
+	if err := s.reader.read(r.decoder, m); err != nil {
+		return err
+	}
+	r.row, r.key = r.row[:0], r.key[:0]
+	r.unwanted = !s.filter()
+	switch why := r.readSelectTime(m); {
+	case why == nil:
+	case r.unwanted:
+		return errUnwanted
+	case s.Outer:
+		if s.time != nil && s.time().kind > Null {
+			s.counts.noteUnusable(s.Time)
+		}
+		r.timeMs = int64(min(m.TimeMs, timeMsMax))
+		return errUntimed
+	default:
+		return why
+	}
+	r.keyed = !r.unwanted
+	for i := 0; i < len(s.keys) && !r.unwanted; i++ {
+		v := s.keys[i]()
+		if v.kind == JSON {
+			s.counts.noteUnusable(s.Keys[i])
+		}
+		r.keyed = r.keyed && joins(*v)
+		r.key = appendKey(r.key, *v)
+		s.counts.keys[r.number][i].add(v)
+	}
+	return nil
+}
+
+func (r *sideReader) readSelectTime(m *Message) error {
+	if r.sql.time == nil {
+		if r.timeMs = int64(m.TimeMs); m.TimeMs > timeMsMax {
+			return errNotATime
+		}
+		return nil
+	}
+	v := r.sql.time()
+	at, ok := instantOf(*v)
+	switch r.timeMs = at.ms; {
+	case ok:
+		return nil
+	case r.unwanted || r.sql.Outer: // nobody reads the reason
+		return errNotATime
+	}
+	return whyNoTimeIn(r.sql.Time, v)
+}
+
+// feed makes the joiner of a Program read its sides for row.
+func (j *joiner) feed(row *selectRow) {
+	for side := range j.readers {
+		j.readers[side] = newSelectSideReader(&j.sides[side], row.counts)
+	}
+	j.accepts = row.accepts
+}
+
+// selectJoinOperator is a continuous join whose pairs go on to the rest of a statement.
+//
+// A pair that is still to come has messages that the join has not finalized, so none is more than the join's size
+// behind its horizon. That is the watermark of the windows.
+type selectJoinOperator struct {
+	*joinOperator
+	rest    *queryOperator
+	err     error // of the pair at hand
+	loading bool  // the join's state is loaded, and that of rest follows
+}
+
+func newSelectJoinOperator(p *Program, rest *queryOperator) *selectJoinOperator {
+	o := &selectJoinOperator{joinOperator: newJoinOperator(p.join), rest: rest}
+	o.emit = o.takePair
+	o.feed(rest.sql)
+	o.Upgrade()
+	return o
+}
+
+func (o *selectJoinOperator) takePair(p *pair) bool {
+	rest := o.rest
+	rest.worked = true
+	rest.sql.readPair(p)
+	switch what := rest.judgeRow(nil); {
+	case what == unmatched:
+	case what == skipped || (rest.groups != nil && rest.groups.add(rest.values, rest.time.ms)):
+		rest.sql.counts.noteUnusable(rest.sql.WindowTime)
+	case rest.groups == nil:
+		row := Row{TimeMs: uint64(max(0, p.timeMs()))}
+		if len(p.key) > 0 {
+			o.key = appendJoinKey(o.key[:0], p.key)
+			row.Key = o.key
+		}
+		if row, o.err = rest.render(rest.sql.output, row); o.err != nil {
+			return false
+		}
+		if o.bytes += len(row.JSON); o.bytes > pushedBytesMax {
+			return false
+		}
+		o.out(row)
+	}
+	return true
+}
+
+// Push implements Operator.
+func (o *selectJoinOperator) Push(source int, m *Message, emit func(Row)) error {
+	return o.follow(o.joinOperator.Push(source, m, emit), emit)
+}
+
+// PushStray implements Windowed.
+func (o *selectJoinOperator) PushStray(source int, m *Message, emit func(Row)) error {
+	return o.follow(o.joinOperator.PushStray(source, m, emit), emit)
+}
+
+// Advance implements Windowed.
+func (o *selectJoinOperator) Advance(source int, ms int64, emit func(Row)) error {
+	return o.follow(o.joinOperator.Advance(source, ms, emit), emit)
+}
+
+// follow closes the windows that the join has passed.
+func (o *selectJoinOperator) follow(err error, emit func(Row)) error {
+	switch {
+	case o.err != nil:
+		return o.err
+	case err != nil || o.rest.groups == nil || o.horizon == math.MinInt64:
+		return err
+	}
+	return o.rest.Advance(0, o.horizon-o.sizeMs, emit)
+}
+
+// NextDue implements Windowed.
+func (o *selectJoinOperator) NextDue(source int) (int64, bool) {
+	ms, due := o.joinOperator.NextDue(source)
+	if o.rest.groups == nil {
+		return ms, due
+	}
+	end, open := o.rest.NextDue(0)
+	if end += 2*o.sizeMs + o.latenessMs; o.rest.Pending() {
+		end = min(end, o.tallies[source].latestMs)
+	}
+	if open && end <= timeMsMax && (!due || end < ms) {
+		return end, true
+	}
+	return ms, due
+}
+
+// Rewind implements Windowed.
+func (o *selectJoinOperator) Rewind(source int, ms int64) {
+	o.joinOperator.Rewind(source, ms)
+	if o.rest.groups != nil {
+		o.rest.Rewind(0, max(o.horizon, o.sizeMs-timeMsMax)-o.sizeMs)
+	}
+}
+
+// PauseWhen implements Flusher.
+func (o *selectJoinOperator) PauseWhen(full func() bool) { o.rest.PauseWhen(full) }
+
+// Pending implements Flusher.
+func (o *selectJoinOperator) Pending() bool { return o.rest.Pending() }
+
+// Flush implements Flusher.
+func (o *selectJoinOperator) Flush(emit func(Row)) error { return o.rest.Flush(emit) }
+
+// Save implements Operator: the pieces of the join, then those of the windows.
+func (o *selectJoinOperator) Save() func([]byte, int) ([]byte, bool) {
+	next, joined := o.joinOperator.Save(), false
+	return func(b []byte, bytes int) ([]byte, bool) {
+		b, last := next(b, bytes)
+		if last && !joined {
+			next, joined = o.rest.Save(), true
+			return b, false
+		}
+		return b, last
+	}
+}
+
+// Load implements Operator.
+func (o *selectJoinOperator) Load(piece []byte) (last bool, err error) {
+	if o.loading {
+		return o.rest.Load(piece)
+	}
+	o.loading, err = o.joinOperator.Load(piece)
+	return false, err
+}
+
+// StateBytes implements Operator.
+func (o *selectJoinOperator) StateBytes() int {
+	return o.joinOperator.StateBytes() + o.rest.StateBytes()
+}
+
+// MemoryBytes implements Operator.
+func (o *selectJoinOperator) MemoryBytes() int {
+	return o.joinOperator.MemoryBytes() + o.rest.MemoryBytes()
+}
+
+// Shrink implements Operator.
+func (o *selectJoinOperator) Shrink() {
+	worked := o.worked || o.rest.worked
+	o.rest.Shrink()
+	if o.joinOperator.Shrink(); worked {
+		o.feed(o.rest.sql)
+	}
+}
+
+// CanAdopt implements Operator.
+func (o *selectJoinOperator) CanAdopt(old Operator) error {
+	if err := o.meaning().differsFrom(meaningOf(old)); err != nil {
+		return err
+	}
+	return o.rest.q.meaning().differsFrom(old.(*selectJoinOperator).rest.q.meaning())
+}
+
+// Adopt implements Operator.
+func (o *selectJoinOperator) Adopt(old Operator) {
+	from := old.(*selectJoinOperator)
+	o.joinOperator.Adopt(from.joinOperator)
+	o.rest.Adopt(from.rest)
+}
+
+// Unusable implements Counted.
+func (o *selectJoinOperator) Unusable() [2]map[string]int { return o.rest.Unusable() }
+
+// Warnings implements Warner.
+func (o *selectJoinOperator) Warnings() []string { return o.rest.Warnings() }
+
+// keyWarnings name the keys of a join that are numbers on one side and text on the other.
+func (c *selectCounts) keyWarnings() (list []string) {
+	for i, left := range c.keys[leftSide] {
+		if right := c.keys[rightSide][i]; left.clashes(right)+right.clashes(left) > 0 {
+			list = append(list, fmt.Sprintf("of %s and %s, one has numbers and the other text, which never match; use CAST",
+				c.join.Sides[leftSide].Keys[i].Text, c.join.Sides[rightSide].Keys[i].Text))
+		}
+	}
+	return list
+}

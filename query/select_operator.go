@@ -1,0 +1,156 @@
+package query
+
+import "slices"
+
+// Operator makes the statement run continuously, with the tables of NewTables. It is upgraded from the start. The error
+// is a *RequestError: rows would have to be updated later.
+func (p *Program) Operator(tables []*LookupTable) (Operator, error) {
+	if err := p.checkContinuous(); err != nil {
+		return nil, err
+	}
+	counts := newSelectCounts(p, tables)
+	o := &queryOperator{evaluator: newSelectEvaluator(p, tables, counts)}
+	if p.Grouped {
+		o.groups = newAggregation(p.query)
+		o.groups.continuous = true
+		o.closed = newClosedRows(p, counts)
+	}
+	o.Upgrade()
+	if p.join != nil {
+		o.started, o.newest = true, -timeMsMax // a state with cells must have a time
+		return newSelectJoinOperator(p, o), nil
+	}
+	return o, nil
+}
+
+func (p *Program) checkContinuous() error {
+	if p.Grouped && p.Window == nil {
+		return badQuery("GROUP BY", "needs TUMBLE, HOP or SESSION in a pipeline, which writes one row for each window")
+	}
+	if err := p.checkPerWindow(); err != nil || p.Window == nil {
+		return err
+	}
+	if p.Join != nil {
+		for i, side := range p.Join.Sides {
+			if side.Time == nil {
+				side.Time = logTime(i)
+			}
+			if side.Time.Canonical() == p.WindowTime.Canonical() {
+				return nil
+			}
+		}
+		return badQuery("the window's time", "must be one of the two times in the join's interval")
+	}
+	for table := range p.Lookups {
+		if columnsOf([]*Expr{p.WindowTime}, 1+table) != nil {
+			return badQuery("the window's time", "must come from the stream, not from a JOIN TABLE")
+		}
+	}
+	return nil
+}
+
+// closedRows has the rows of a statement's closed windows until they are emitted.
+//
+// An operator pauses only when it has a row ready. So a replay that pauses after as many rows has closed the same
+// windows, including those that HAVING or LIMIT left without a row.
+type closedRows struct {
+	row        *groupRow
+	window     ranking
+	ready      []rankedRow
+	readyBytes int
+	single     [1]rankedRow // for ready, if rows are not ranked
+	groupKey   []byte
+}
+
+func newClosedRows(p *Program, counts *selectCounts) *closedRows {
+	return &closedRows{row: newGroupRow(p, counts), window: ranking{rankRules: p.rankRules()}}
+}
+
+// flushSelect is Flush for a Program's query.
+func (o *queryOperator) flushSelect(emit func(Row)) error {
+	for c := o.closed; ; c.ready = c.ready[1:] {
+		for len(c.ready) == 0 {
+			if c.ready, c.readyBytes = nil, 0; !o.due() {
+				return nil
+			}
+			if err := o.closeSelect(); err != nil {
+				return err
+			}
+		}
+		if o.full != nil && o.full() {
+			return nil
+		}
+		emit(c.ready[0].Row)
+	}
+}
+
+// closeSelect closes the next group's window, or that of all groups if their rows are ranked.
+func (o *queryOperator) closeSelect() (err error) {
+	a, c := o.groups, o.closed
+	o.worked = true
+	if !c.row.ranksRows() {
+		if c.row.read(a) {
+			c.single[0].Row, err = o.render(c.row.projection, o.rowOfNext())
+			c.ready = c.single[:]
+		}
+		a.closeNext()
+		return err
+	}
+	for start := a.next().start; a.next() != nil && a.next().start == start && err == nil; a.closeNext() {
+		if c.row.read(a) && c.window.admits(c.row.projection) {
+			row := o.rowOfNext()
+			row.Key = c.row.messageKey(row.Key, &o.key)
+			err = c.window.add(c.row.projection, row)
+		}
+	}
+	c.readyBytes = c.window.memoryBytes()
+	c.ready, _ = c.window.finish()
+	return err
+}
+
+// rowOfNext has the key and the time of the row of the window that closes next.
+func (o *queryOperator) rowOfNext() Row {
+	g := o.groups.next()
+	row := Row{TimeMs: uint64(max(g.end-1, 0))}
+	if c := o.closed; len(o.q.groups) > 0 {
+		c.groupKey = o.q.appendKeyText(c.groupKey[:0], o.groups.keys.get(g.key), true)
+		row.Key = c.groupKey
+	}
+	return row
+}
+
+// render completes a row, which is valid until the next one.
+func (o *queryOperator) render(p *projection, row Row) (_ Row, err error) {
+	o.row, err = p.appendRow(o.row[:0])
+	return Row{Key: p.messageKey(row.Key, &o.key), TimeMs: row.TimeMs, JSON: o.row}, err
+}
+
+// passSelect is pass for a Program's query.
+func (o *queryOperator) passSelect(m *Message, emit func(Row)) (err error) {
+	row := Row{TimeMs: m.TimeMs}
+	if m.HasKey {
+		row.Key = m.Key
+	}
+	if row, err = o.render(o.sql.output, row); err == nil {
+		emit(row)
+	}
+	return err
+}
+
+// shrinkSelect replaces what holds buffers and messages.
+func (o *queryOperator) shrinkSelect() {
+	s := o.sql
+	o.evaluator = newSelectEvaluator(s.Program, s.tables, s.counts)
+	if c := o.closed; c != nil {
+		o.closed = newClosedRows(s.Program, s.counts)
+		o.closed.ready, o.closed.readyBytes = slices.Clone(c.ready), c.readyBytes
+	}
+}
+
+// Warnings implements Warner.
+func (o *queryOperator) Warnings() []string {
+	if o.sql == nil {
+		return nil
+	}
+	return o.sql.counts.warnings()
+}

@@ -1,0 +1,215 @@
+package query
+
+import (
+	"bytes"
+	"iter"
+	"strconv"
+
+	"ayder/internal/codec"
+	"ayder/internal/jsonscan"
+)
+
+// errRowBytes: the statement cannot be answered.
+var errRowBytes = &RequestError{"output_too_large", "a row exceeds the result size limit (" +
+	strconv.Itoa(rowBytesMax) + " bytes); select fewer columns"}
+
+// projection evaluates the SELECT list and ORDER BY for the row that its calculator has. It belongs to one goroutine.
+type projection struct {
+	columns []outputColumn
+	order   []func() *Value
+	key     func() *Value   // the column _key; may be nil
+	taken   map[string]bool // the labels of the named columns
+	label   []byte
+
+	canonical canonicalizer
+}
+
+type outputColumn struct {
+	label  []byte // `"name":`, or nil for all members of a message
+	prefix []byte // before their names, escaped
+	value  func() *Value
+}
+
+func newProjection(p *Program, calc *calculator) *projection {
+	o := &projection{taken: map[string]bool{}}
+	stars := 0
+	for _, c := range p.Columns {
+		if c.isStar() {
+			stars++
+		}
+	}
+	for _, c := range p.Columns {
+		column := outputColumn{value: calc.value(c.Expr)}
+		switch {
+		case !c.isStar():
+			column.label = memberLabel(c.Name)
+			o.taken[string(column.label)] = true
+		case stars > 1: // without a schema, nothing tells which names the messages will have in common
+			quoted := jsonscan.AppendString(nil, []byte(p.layouts[c.Expr.Table].name+"."))
+			column.prefix = quoted[1 : len(quoted)-1]
+		}
+		if c.Name == MetaKey {
+			o.key = column.value
+		}
+		o.columns = append(o.columns, column)
+	}
+	for _, k := range p.Order {
+		o.order = append(o.order, calc.value(k.Expr))
+	}
+	return o
+}
+
+func (c *Column) isStar() bool {
+	return c.Name == "" && c.Expr.Op == OpMeta && c.Expr.Name == MetaMessage
+}
+
+// appendRow appends the row as a JSON object on one line.
+func (o *projection) appendRow(b []byte) ([]byte, error) {
+	from := len(b)
+	for i := range o.columns {
+		if c := &o.columns[i]; c.label == nil {
+			b = o.appendMembers(b, c)
+		} else {
+			b = appendOnOneLine(append(append(b, ','), c.label...), c.value())
+		}
+		if len(b)-from > rowBytesMax {
+			return b, errRowBytes
+		}
+	}
+	if len(b) == from {
+		return append(b, '{', '}'), nil
+	}
+	b[from] = '{' // in place of the first comma
+	return append(b, '}'), nil
+}
+
+func appendOnOneLine(b []byte, v *Value) []byte {
+	if v.kind == JSON {
+		return jsonscan.AppendOnOneLine(b, validUTF8(v.text))
+	}
+	return v.AppendJSON(b)
+}
+
+// appendMembers appends those of a whole message, each after a comma. One that is no object is the column "value".
+func (o *projection) appendMembers(b []byte, c *outputColumn) []byte {
+	v := c.value()
+	switch {
+	case v.kind == Missing:
+		return b
+	case v.kind != JSON || v.text[0] != '{':
+		return appendOnOneLine(o.appendLabel(b, c, []byte(`"value"`)), v)
+	case len(o.columns) > 1:
+		for name, member := range members(v.text) {
+			b = appendOnOneLine(o.appendLabel(b, c, name), &Value{kind: JSON, text: member})
+		}
+	default:
+		if inside := bytes.TrimSpace(v.text[1 : len(v.text)-1]); len(inside) > 0 {
+			b = jsonscan.AppendOnOneLine(append(b, ','), validUTF8(inside))
+		}
+	}
+	return b
+}
+
+// appendLabel appends a comma and the label of a message's member, which gives way to a named column.
+func (o *projection) appendLabel(b []byte, c *outputColumn, quoted []byte) []byte {
+	if bytes.IndexByte(quoted, '\\') >= 0 { // as memberLabel would write it
+		quoted = jsonscan.AppendString(nil, unquoted(quoted))
+	}
+	name := append(append(append(o.label[:0], '"'), c.prefix...), validUTF8(quoted[1:len(quoted)-1])...)
+	o.label = append(name, '"', ':')
+	for n := int64(1); o.taken[string(o.label)]; n++ {
+		o.label = append(strconv.AppendInt(append(o.label[:len(name)], '_'), n, 10), '"', ':')
+	}
+	return append(append(b, ','), o.label...)
+}
+
+// members yields the quoted names and the values of a valid JSON object.
+func members(object []byte) iter.Seq2[[]byte, []byte] {
+	return func(yield func(name, value []byte) bool) {
+		var scan jsonscan.Scanner
+		for name, next := scan.Element(object, 0); name != nil; name, next = scan.Element(object, next) {
+			var value []byte
+			if value, next = scan.Element(object, next); !yield(name, value) {
+				return
+			}
+		}
+	}
+}
+
+// appendIdentity appends the same bytes for rows that DISTINCT takes for one.
+func (o *projection) appendIdentity(b []byte) []byte {
+	for i := range o.columns {
+		if v := o.columns[i].value(); v.kind == JSON {
+			b = appendBytes(b, JSON, o.canonical.of(v.text))
+		} else {
+			b = appendGroupKey(b, *v)
+		}
+	}
+	return b
+}
+
+// messageKey returns the key that a pipeline gives the row: the column _key, or else usual. It uses buf.
+func (o *projection) messageKey(usual []byte, buf *[]byte) []byte {
+	if o.key == nil {
+		return usual
+	}
+	v := o.key()
+	if v.kind <= Null {
+		return nil
+	}
+	if *buf = appendAsText((*buf)[:0], v); *buf == nil {
+		return []byte{}
+	}
+	return *buf
+}
+
+// groupRow makes the rows of closed windows. It belongs to one goroutine. Its values are:
+//
+//	the group's | those of the aggregates | window_start, window_end
+type groupRow struct {
+	*Program
+	*projection
+	counts *selectCounts
+	values []Value
+	calc   *calculator
+	having func() bool
+}
+
+func newGroupRow(p *Program, counts *selectCounts) *groupRow {
+	r := &groupRow{Program: p, counts: counts, values: make([]Value, len(p.Groups)+len(p.Aggregates)+2)}
+	r.calc = newCalculator(r.values, r.slot, counts.noteUnusable)
+	r.having = r.calc.testIfAny(p.Having)
+	r.projection = newProjection(p, r.calc)
+	return r
+}
+
+func (r *groupRow) slot(leaf *Expr) int {
+	switch leaf.Op {
+	case OpGroup:
+		return leaf.Index
+	case OpAggregate:
+		return len(r.Groups) + leaf.Index
+	case OpWindowStart:
+		return len(r.values) - 2
+	}
+	return len(r.values) - 1
+}
+
+// read takes the next row of a, and reports whether it meets HAVING. It is valid until a.closeNext, which must follow.
+func (r *groupRow) read(a *aggregation) bool {
+	r.calc.reset()
+	r.counts.row++
+	g, cells := a.next(), a.cellsOfNext()
+	key := codec.NewReader(a.keys.get(g.key))
+	for i := range r.Groups {
+		r.values[i] = readValue(&key)
+	}
+	for i := range r.Aggregates {
+		v, fits := a.result(cells, i)
+		if r.values[len(r.Groups)+i] = v; !fits {
+			r.counts.noteUnusable(&Expr{Text: r.Aggregates[i].Text})
+		}
+	}
+	r.values[len(r.values)-2], r.values[len(r.values)-1] = timeOfMs(g.start), timeOfMs(g.end)
+	return r.having()
+}

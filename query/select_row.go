@@ -1,0 +1,175 @@
+package query
+
+import "fmt"
+
+// selectRow makes the rows that a statement groups or shows: it adds the lookups to a message or a pair, applies WHERE,
+// and computes what the groups need. It belongs to one goroutine.
+type selectRow struct {
+	*Program
+	counts *selectCounts
+	tables []*LookupTable
+	values []Value
+	calc   *calculator
+
+	reader   *tableReader // of the one table in From; nil in a join
+	stored   [][]int      // by table: the slots of what is kept of its messages
+	on       func() bool
+	lookups  []lookupStep
+	where    func() bool
+	time     func() *Value // nil: the log's time
+	computed []func() *Value
+	output   *projection // nil if it is grouped
+	key      []byte
+}
+
+type lookupStep struct {
+	key func() *Value
+	on  func() bool
+}
+
+func newSelectRow(p *Program, tables []*LookupTable, counts *selectCounts) *selectRow {
+	r := &selectRow{Program: p, counts: counts, tables: tables, values: make([]Value, p.size())}
+	r.calc = newCalculator(r.values, p.slot, counts.noteUnusable)
+	if p.Join == nil {
+		r.reader = newTableReader(p.layouts[0], r.values[:p.bases[1]], counts.tables[0])
+	} else {
+		r.on = r.calc.testIfAny(p.Join.On)
+	}
+	for _, l := range p.layouts {
+		r.stored = append(r.stored, l.keptSlots())
+	}
+	for _, l := range p.Lookups {
+		r.lookups = append(r.lookups, lookupStep{r.calc.value(l.Key), r.calc.testIfAny(l.On)})
+	}
+	r.where = r.calc.testIfAny(p.Where)
+	if p.WindowTime != nil {
+		r.time = r.calc.value(p.WindowTime)
+	}
+	for _, e := range p.computed {
+		r.computed = append(r.computed, r.calc.value(e))
+	}
+	if !p.Grouped {
+		r.output = newProjection(p, r.calc)
+	}
+	return r
+}
+
+// testIfAny is test for an expression that may be nil.
+func (c *calculator) testIfAny(e *Expr) func() bool {
+	if e == nil {
+		return func() bool { return true }
+	}
+	return c.test(e)
+}
+
+func (r *selectRow) begin() {
+	r.calc.reset()
+	r.counts.row++
+}
+
+// read begins the row of a message.
+func (r *selectRow) read(d Decoder, m *Message) error {
+	r.begin()
+	return r.reader.read(d, m)
+}
+
+// readPair begins the row of a pair.
+func (r *selectRow) readPair(p *pair) {
+	r.begin()
+	for side := range p.sides {
+		r.load(side, p.sides[side].shown)
+	}
+}
+
+// accepts reports whether a pair with equal keys meets the rest of the join's condition.
+func (r *selectRow) accepts(p *pair) bool {
+	if r.Join.On == nil {
+		return true
+	}
+	r.readPair(p)
+	return r.on()
+}
+
+func (r *selectRow) load(table int, kept []byte) {
+	loadKept(r.values[r.bases[table]:], r.stored[table], kept)
+}
+
+// complete finishes the row that was begun, and reports whether it is wanted.
+func (r *selectRow) complete() bool {
+	for i := range r.lookups {
+		if !r.lookUp(i) && !r.Lookups[i].Left {
+			return false
+		}
+	}
+	if !r.where() {
+		return false
+	}
+	slots := r.values[len(r.values)-len(r.computed):]
+	for i, value := range r.computed {
+		slots[i] = *value()
+	}
+	for i := range r.Aggregates {
+		if m := &r.query.measures[i]; m.place >= 0 && r.values[m.place].kind > Null && !m.accepts(&r.values[m.place]) {
+			r.counts.noteUnusable(r.Aggregates[i].Args[0])
+		}
+	}
+	return true
+}
+
+// lookUp adds the columns of a lookup, or nulls if it finds nothing.
+func (r *selectRow) lookUp(i int) bool {
+	table := len(r.From) + i
+	if key := r.lookups[i].key(); key.kind > Null {
+		r.key = appendAsText(r.key[:0], key)
+		if row, found := r.tables[i].find(r.key); found {
+			if r.load(table, row); r.lookups[i].on() {
+				return true
+			}
+		}
+	}
+	r.load(table, nil)
+	return false
+}
+
+// whyNoTimeIn is the reason to skip a row whose time, e, has the value v.
+func whyNoTimeIn(e *Expr, v *Value) error {
+	if v.kind <= Null && v.variant != notATime {
+		return fmt.Errorf("its time, %s, is missing or null", e.Text)
+	}
+	return fmt.Errorf("its time, %s, is not a timestamp, or is out of range", e.Text)
+}
+
+// newSelectEvaluator is newEvaluator for a Program's query.
+func newSelectEvaluator(p *Program, tables []*LookupTable, counts *selectCounts) *evaluator {
+	row := newSelectRow(p, tables, counts)
+	e := &evaluator{q: p.query, values: row.values, sql: row}
+	if row.reader != nil {
+		e.decoder = row.reader.decoder
+	}
+	return e
+}
+
+// evaluateSelect is evaluate for a Program's query.
+func (e *evaluator) evaluateSelect(m *Message) verdict {
+	if e.why = e.sql.read(e.decoder, m); e.why != nil {
+		return skipped
+	}
+	return e.judgeRow(m)
+}
+
+// judgeRow judges the row that was begun. m is nil for a pair.
+func (e *evaluator) judgeRow(m *Message) verdict {
+	if !e.sql.complete() {
+		return unmatched
+	}
+	if e.q.window.none() {
+		return matched
+	}
+	if e.timeOf(m); e.timed {
+		return matched
+	}
+	if e.why = errNotATime; e.sql.time != nil {
+		e.why = whyNoTimeIn(e.sql.WindowTime, e.sql.time())
+	}
+	return skipped
+}

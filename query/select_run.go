@@ -1,0 +1,299 @@
+package query
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"slices"
+	"strconv"
+
+	"ayder/internal/jsonscan"
+)
+
+// Rows is the result of a Program's run.
+type Rows struct {
+	Columns     []string // for *, the members in the order in which the rows have them
+	Count       int
+	Truncated   bool   // a message was not looked at, or a row that the statement asks for had no space
+	TruncatedBy string // "rows", "memory", "time", "output"
+
+	Scanned      int // messages of the tables in From
+	Matched      int // rows that met WHERE
+	Skipped      int // messages that do not decode, or have no time where one is needed
+	FirstSkipped Skip
+	Warnings     []string // of columns that no message has, skipped messages and unusable values
+
+	rows   []rankedRow
+	counts *selectCounts
+}
+
+// All yields each row as a JSON object on one line.
+func (r *Rows) All() iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		for i := range r.rows {
+			if !yield(r.rows[i].JSON) {
+				return
+			}
+		}
+	}
+}
+
+// AppendStats appends `"stats":{…}`.
+func (r *Rows) AppendStats(b []byte) []byte {
+	b = strconv.AppendInt(append(b, `"stats":{"scanned":`...), int64(r.Scanned), 10)
+	b = jsonscan.AppendUintMember(b, "matched", uint64(r.Matched))
+	b = jsonscan.AppendUintMember(b, "skipped", uint64(r.Skipped))
+	b = appendCounts(b, "missing", r.counts.missingByText())
+	b = appendCounts(b, "unusable", r.counts.unusableByText())
+	return append(r.FirstSkipped.AppendMember(b, "first_skipped"), '}')
+}
+
+// selectRun is a Program's run in progress.
+type selectRun struct {
+	execution
+	ranked ranking
+	err    error
+}
+
+// Run evaluates the statement over the messages of each table in From, which a join may read more than once. tables
+// are those of NewTables, filled. The error is a *RequestError.
+func (p *Program) Run(l Limits, tables []*LookupTable, sources ...iter.Seq[*Message]) (*Rows, error) {
+	if p.join != nil {
+		return p.runJoin(l, tables, sources[0], sources[1])
+	}
+	r := p.newRun(l, tables)
+	r.files, _ = r.decoder.(FileDecoder)
+	for m := range sources[0] {
+		more, err := r.take(m)
+		if err != nil {
+			return nil, err
+		}
+		if !more || r.ranked.closed() {
+			break
+		}
+	}
+	return r.finish()
+}
+
+func (p *Program) newRun(l Limits, tables []*LookupTable) *selectRun {
+	r := &selectRun{ranked: ranking{rankRules: p.rankRules()}}
+	if p.PerWindow {
+		r.ranked.rankRules = rankRules{limit: unlimited}
+	}
+	r.ranked.rowsMax = least(l.Rows, rowsMax)
+	r.ranked.bytesMax = cmp.Or(l.StateBytes/2, unlimited)
+	r.evaluator = newSelectEvaluator(p, tables, newSelectCounts(p, tables))
+	r.limits = l
+	r.limits.Rows = 0
+	r.result.Next = map[PartitionKey]uint64{}
+	if p.Grouped {
+		r.groups = newAggregation(p.query)
+	} else {
+		r.limits.Rows = unlimited
+		r.show = func(*Message) (bool, error) { return true, r.showRow() }
+	}
+	return r
+}
+
+func (r *selectRun) showRow() error {
+	if !r.ranked.admits(r.sql.output) {
+		return nil
+	}
+	return r.ranked.add(r.sql.output, Row{})
+}
+
+// runJoin starts over with each pass of the join.
+func (p *Program) runJoin(l Limits, tables []*LookupTable, left, right iter.Seq[*Message]) (*Rows, error) {
+	var r *selectRun
+	pass, err := p.join.pass(Limits{StateBytes: l.StateBytes, Expired: l.Expired}, left, right, func(j *joinRun) {
+		r = p.newRun(l, tables)
+		j.feed(r.sql)
+		j.emit = func(pair *pair) bool { return r.takePair(j, pair) }
+	})
+	if err = cmp.Or(err, r.err); err != nil {
+		return nil, err
+	}
+	if pass.stoppedBy != stoppedByLimit {
+		r.result.TruncatedBy = pass.stoppedBy
+	}
+	for _, side := range pass.tallies {
+		r.result.Scanned += side.scanned
+		r.result.Skipped += side.skipped
+		r.result.FirstSkipped = cmp.Or(r.result.FirstSkipped, side.firstSkipped)
+	}
+	return r.finish()
+}
+
+// stoppedByLimit ends a join that has all its rows.
+const stoppedByLimit = "LIMIT"
+
+// takePair returns false if the join has to stop, and tells it why.
+func (r *selectRun) takePair(j *joinRun, p *pair) bool {
+	switch {
+	case j.expired():
+		j.stoppedBy = "time"
+		return false
+	case r.groups != nil && r.limits.StateBytes > 0 && r.groups.countedBytes()+j.buf.occupied() > r.limits.StateBytes:
+		j.stoppedBy = "memory"
+		return false
+	case r.ranked.closed() && j.outer != [2]bool{}: // a later message may still be the partner of an outer row
+		return true
+	case r.ranked.closed():
+		j.stoppedBy = stoppedByLimit
+		return false
+	}
+	r.sql.readPair(p)
+	switch r.judgeRow(nil) {
+	case skipped:
+		r.sql.counts.noteUnusable(r.sql.WindowTime)
+	case matched:
+		r.result.Matched++
+		if r.groups != nil {
+			r.groups.add(r.values, r.time.ms)
+		} else if r.err = r.showRow(); r.err != nil {
+			j.stoppedBy = "output"
+		}
+	}
+	j.unread += r.sql.calc.work()
+	return r.err == nil
+}
+
+func (r *selectRun) finish() (*Rows, error) {
+	if r.groups != nil {
+		if err := r.showGroups(); err != nil {
+			return nil, err
+		}
+	}
+	found := &Rows{
+		Scanned: r.result.Scanned, Matched: r.result.Matched, Skipped: r.result.Skipped,
+		FirstSkipped: r.result.FirstSkipped, counts: r.sql.counts,
+	}
+	found.rows, found.TruncatedBy = r.ranked.finish()
+	size := 0
+	for i := range found.rows {
+		if size += len(found.rows[i].JSON) + 1; size > r.limits.outputMax() && i > 0 {
+			found.rows, found.TruncatedBy = found.rows[:i], "output"
+			break
+		}
+	}
+	found.TruncatedBy = cmp.Or(r.result.TruncatedBy, found.TruncatedBy)
+	found.Count, found.Truncated = len(found.rows), found.TruncatedBy != ""
+	found.Columns = r.sql.columnNames(found.rows)
+	found.warn()
+	found.warnOfTables(r.sql)
+	return found, nil
+}
+
+// showGroups ranks the rows of all groups.
+func (r *selectRun) showGroups() error {
+	a, p := r.groups, r.sql.Program
+	a.closeAll()
+	row := newGroupRow(p, r.sql.counts)
+	into := &r.ranked
+	if p.PerWindow {
+		into = &ranking{rankRules: p.rankRules()}
+	}
+	for g := a.next(); g != nil && !r.ranked.closed(); g = a.next() {
+		start := g.start
+		if row.read(a) && into.admits(row.projection) {
+			if err := into.add(row.projection, Row{}); err != nil {
+				return err
+			}
+		}
+		a.closeNext()
+		if next := a.next(); p.PerWindow && (next == nil || next.start != start) {
+			rows, _ := into.finish()
+			for _, ranked := range rows {
+				r.ranked.keep(ranked)
+			}
+		}
+		if by := r.stopsShowing(into, row.calc.work()); by != "" {
+			r.result.TruncatedBy = cmp.Or(r.result.TruncatedBy, by)
+			break
+		}
+	}
+	return nil
+}
+
+// stopsShowing names the limit that keeps the next group from being shown, if one does. A run that is out of time
+// still shows its groups, unless their expressions take long.
+func (r *selectRun) stopsShowing(into *ranking, work int) string {
+	r.unasked++
+	r.unread += work
+	switch {
+	case r.limits.StateBytes > 0 && into.memoryBytes() > r.limits.StateBytes:
+		return "memory"
+	case r.limits.Expired == nil || (r.unasked < expiryMessages && r.unread < expiryBytes):
+		return ""
+	}
+	slow := r.unread >= expiryBytes
+	r.unasked, r.unread = 0, 0
+	if r.limits.Expired() && slow { // asking lets producers go first
+		return "time"
+	}
+	return ""
+}
+
+// columnNames are the named columns and, in place of the first *, the other members of the rows.
+func (p *Program) columnNames(rows []rankedRow) []string {
+	names, known := []string{}, map[string]bool{}
+	for _, c := range p.Columns {
+		if !c.isStar() {
+			names, known[c.Name] = append(names, c.Name), true
+		}
+	}
+	star := slices.IndexFunc(p.Columns, func(c Column) bool { return c.isStar() })
+	if star < 0 {
+		return names
+	}
+	var others []string
+	for i := range rows {
+		for quoted := range members(rows[i].JSON) {
+			if name := unquoted(quoted); !known[string(name)] {
+				others, known[string(name)] = append(others, string(name)), true
+			}
+		}
+	}
+	return slices.Insert(names, star, others...)
+}
+
+func (r *Rows) warn() {
+	r.Warnings = append([]string{}, r.counts.warnings()...)
+	if first := r.FirstSkipped; r.Skipped > 0 {
+		r.Warnings = append(r.Warnings, fmt.Sprintf("skipped %s, %s", plural(r.Skipped, "message"), first.describe()))
+	}
+	unusable := r.counts.unusableByText()
+	for _, text := range sortedNames(unusable) {
+		r.Warnings = append(r.Warnings, fmt.Sprintf(
+			"%s has an unusable value in %s, which counts as null", text, plural(unusable[text], "row")))
+	}
+}
+
+func (r *Rows) warnOfTables(row *selectRow) {
+	for i, t := range row.tables {
+		name, stats := row.Lookups[i].Name, t.Stats()
+		if stats.Keyless > 0 {
+			r.Warnings = append(r.Warnings,
+				fmt.Sprintf("the table %s ignores %s without a key", name, plural(int(stats.Keyless), "message")))
+		}
+		if stats.Skipped > 0 {
+			r.Warnings = append(r.Warnings, fmt.Sprintf("the table %s has skipped %s, %s",
+				name, plural(int(stats.Skipped), "message"), stats.FirstSkipped.describe()))
+		}
+	}
+}
+
+func (s Skip) describe() string {
+	place := fmt.Sprintf("offset %d of partition %d", s.Offset, s.Partition)
+	if s.Topic != "" {
+		place += " of " + s.Topic
+	}
+	return fmt.Sprintf("first at %s: %s", place, s.Reason)
+}
+
+func plural(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}

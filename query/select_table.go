@@ -1,0 +1,180 @@
+package query
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+
+	"ayder/internal/codec"
+	"ayder/internal/jsonscan"
+)
+
+// tableLayout says in which slots a message's columns are: first what the decoder finds, then the message's own.
+type tableLayout struct {
+	name    string
+	format  Format
+	fields  *fieldSet
+	columns []named // the fields, called as the statement calls them
+	metas   []string
+	places  map[string]int // of the fields, by their Expr.Name
+
+	// What a join or a lookup stores of a message. It is sorted, so that a statement with the same columns in another
+	// order can use what is stored.
+	kept []*Expr
+}
+
+// newTableLayout has slots for the columns of table number n in exprs, and keeps those in kept.
+func newTableLayout(t *Table, n int, format Format, exprs, kept []*Expr) (*tableLayout, error) {
+	fields, err := newSourceFields(&t.Source, t.Name)
+	if err != nil {
+		return nil, err
+	}
+	l := &tableLayout{name: t.Name, format: format, fields: fields, places: map[string]int{}, kept: columnsOf(kept, n)}
+	for _, leaf := range columnsOf(slices.Concat(exprs, kept), n) {
+		if leaf.Op == OpMeta {
+			l.metas = append(l.metas, leaf.Name)
+			continue
+		}
+		place, err := fields.add("the column "+leaf.Text, leaf.Name)
+		if err != nil {
+			return nil, err
+		}
+		l.places[leaf.Name] = place
+		l.columns = append(l.columns, named{place: place, name: leaf.Text})
+	}
+	return l, nil
+}
+
+// columnsOf lists the distinct columns of a table in exprs, sorted.
+func columnsOf(exprs []*Expr, table int) (leaves []*Expr) {
+	found := map[string]*Expr{}
+	for _, e := range exprs {
+		e.Walk(func(e *Expr) {
+			if (e.Op == OpField || e.Op == OpMeta) && e.Table == table && found[e.Op+e.Name] == nil {
+				found[e.Op+e.Name] = e
+			}
+		})
+	}
+	for _, name := range sortedNames(found) {
+		leaves = append(leaves, found[name])
+	}
+	return leaves
+}
+
+// size is the number of slots.
+func (l *tableLayout) size() int { return len(l.fields.paths) + len(l.metas) }
+
+func (l *tableLayout) slot(leaf *Expr) int {
+	if leaf.Op == OpMeta {
+		return len(l.fields.paths) + slices.Index(l.metas, leaf.Name)
+	}
+	return l.places[leaf.Name]
+}
+
+// keptSlots are those of kept.
+func (l *tableLayout) keptSlots() (slots []int) {
+	for _, leaf := range l.kept {
+		slots = append(slots, l.slot(leaf))
+	}
+	return slots
+}
+
+// keptMeaning is the same for layouts that store the same of a message.
+func (l *tableLayout) keptMeaning() string {
+	var names []string
+	for _, leaf := range l.kept {
+		names = append(names, leaf.Op+leaf.Name)
+	}
+	return fmt.Sprintf("%q", names)
+}
+
+// tableReader decodes the messages of a table. It belongs to one goroutine.
+type tableReader struct {
+	*tableLayout
+	decoder Decoder
+	values  []Value
+	counts  *columnCounts // may be nil
+	stored  []int         // the slots of kept
+	topic   []byte
+	whole   []byte // the message as JSON
+}
+
+// newTableReader returns a reader that fills values, which has the layout's size.
+func newTableReader(l *tableLayout, values []Value, counts *columnCounts) *tableReader {
+	return &tableReader{
+		tableLayout: l, decoder: l.format.NewDecoder(l.fields.paths), values: values, counts: counts,
+		stored: l.keptSlots(),
+	}
+}
+
+// read decodes m with d, which is the reader's own decoder or that of the records in one of its files.
+func (r *tableReader) read(d Decoder, m *Message) error {
+	found := r.values[:len(r.fields.paths)]
+	if err := d.Decode(m.Value, found); err != nil {
+		clear(r.values)
+		return err
+	}
+	r.fields.resolve(found)
+	for i, name := range r.metas {
+		r.values[len(found)+i] = r.meta(name, d, m)
+	}
+	if len(r.whole) > rowBytesMax {
+		return fmt.Errorf("as JSON it has more than %d bytes; select single columns", rowBytesMax)
+	}
+	if r.counts != nil {
+		r.counts.note(found, d)
+	}
+	return nil
+}
+
+func (r *tableReader) meta(name string, d Decoder, m *Message) Value {
+	switch name {
+	case MetaTopic:
+		r.topic = append(r.topic[:0], m.TopicName...)
+		return StringValue(r.topic)
+	case MetaPartition:
+		return IntValue(int64(m.Partition))
+	case MetaOffset:
+		return UintValue(m.Offset)
+	case MetaTime:
+		return timeOfMs(int64(min(m.TimeMs, 1<<63-1)))
+	case MetaKey:
+		if !m.HasKey {
+			return NullValue()
+		}
+		return StringValue(m.Key)
+	}
+	if r.whole = d.AppendJSON(r.whole[:0], rowBytesMax); len(r.whole) > rowBytesMax {
+		return NullValue()
+	}
+	return scalarValue(bytes.TrimRight(r.whole[jsonscan.SkipSpace(r.whole, 0):], " \t\r\n"))
+}
+
+func timeOfMs(ms int64) Value { return TimeAt(ms/1000, ms%1000*1e6) }
+
+// appendKept encodes what is stored of the message that was read last.
+func (r *tableReader) appendKept(b []byte) []byte {
+	for _, slot := range r.stored {
+		b = appendValue(b, r.values[slot])
+	}
+	return b
+}
+
+// appendRow is read and appendKept.
+func (r *tableReader) appendRow(b []byte, m *Message) ([]byte, error) {
+	if err := r.read(r.decoder, m); err != nil {
+		return b, err
+	}
+	return r.appendKept(b), nil
+}
+
+// loadKept puts what appendKept made into these slots of values, which then refer to it. Nothing gives nulls.
+func loadKept(values []Value, slots []int, kept []byte) {
+	r := codec.NewReader(kept)
+	for _, slot := range slots {
+		values[slot] = Value{}
+		if r.Len() > 0 {
+			values[slot] = readValue(&r)
+		}
+	}
+}
