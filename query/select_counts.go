@@ -170,10 +170,12 @@ func (c *columnCounts) suggest(d Decoder) {
 			}
 		}
 		column.meant = typo.Nearest(column.path, names)
-		if at := slices.IndexFunc(names, func(n string) bool { return strings.HasSuffix(n, "."+column.path) }); at >= 0 {
-			column.meant = names[at]
+		nested := slices.IndexFunc(names, func(n string) bool { return strings.HasSuffix(n, "."+column.path) })
+		if nested >= 0 {
+			column.meant = names[nested]
 		}
-		if left--; left == 0 {
+		left--
+		if left == 0 {
 			return
 		}
 	}

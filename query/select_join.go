@@ -77,14 +77,16 @@ func (r *sideReader) readSelect(m *Message) error {
 
 func (r *sideReader) readSelectTime(m *Message) error {
 	if r.sql.time == nil {
-		if r.timeMs = int64(m.TimeMs); m.TimeMs > timeMsMax {
+		r.timeMs = int64(m.TimeMs)
+		if m.TimeMs > timeMsMax {
 			return errNotATime
 		}
 		return nil
 	}
 	v := r.sql.time()
 	at, ok := instantOf(*v)
-	switch r.timeMs = at.ms; {
+	r.timeMs = at.ms
+	switch {
 	case ok:
 		return nil
 	case r.unwanted || r.sql.Outer: // nobody reads the reason
@@ -137,7 +139,8 @@ func (o *selectJoinOperator) takePair(p *pair) bool {
 		if row, o.err = rest.render(rest.sql.output, row); o.err != nil {
 			return false
 		}
-		if o.bytes += len(row.JSON); o.bytes > pushedBytesMax {
+		o.bytes += len(row.JSON)
+		if o.bytes > pushedBytesMax {
 			return false
 		}
 		o.out(row)
@@ -178,7 +181,8 @@ func (o *selectJoinOperator) NextDue(source int) (int64, bool) {
 		return ms, due
 	}
 	end, open := o.rest.NextDue(0)
-	if end += 2*o.sizeMs + o.latenessMs; o.rest.Pending() {
+	end += 2*o.sizeMs + o.latenessMs
+	if o.rest.Pending() {
 		end = min(end, o.tallies[source].latestMs)
 	}
 	if open && end <= timeMsMax && (!due || end < ms) {
@@ -240,7 +244,8 @@ func (o *selectJoinOperator) MemoryBytes() int {
 func (o *selectJoinOperator) Shrink() {
 	worked := o.worked || o.rest.worked
 	o.rest.Shrink()
-	if o.joinOperator.Shrink(); worked {
+	o.joinOperator.Shrink()
+	if worked {
 		o.feed(o.rest.sql)
 	}
 }
@@ -270,7 +275,7 @@ func (o *selectJoinOperator) Warnings() []string { return o.rest.Warnings() }
 func (c *selectCounts) keyWarnings() (list []string) {
 	for i, left := range c.keys[leftSide] {
 		if right := c.keys[rightSide][i]; left.clashes(right)+right.clashes(left) > 0 {
-			list = append(list, fmt.Sprintf("of %s and %s, one has numbers and the other text, which never match; use CAST",
+			list = append(list, fmt.Sprintf("%s and %s never match, since one has numbers and the other text; use CAST",
 				c.join.Sides[leftSide].Keys[i].Text, c.join.Sides[rightSide].Keys[i].Text))
 		}
 	}

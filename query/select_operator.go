@@ -70,7 +70,8 @@ func newClosedRows(p *Program, counts *selectCounts) *closedRows {
 func (o *queryOperator) flushSelect(emit func(Row)) error {
 	for c := o.closed; ; c.ready = c.ready[1:] {
 		for len(c.ready) == 0 {
-			if c.ready, c.readyBytes = nil, 0; !o.due() {
+			c.ready, c.readyBytes = nil, 0
+			if !o.due() {
 				return nil
 			}
 			if err := o.closeSelect(); err != nil {
@@ -112,7 +113,8 @@ func (o *queryOperator) closeSelect() (err error) {
 func (o *queryOperator) rowOfNext() Row {
 	g := o.groups.next()
 	row := Row{TimeMs: uint64(max(g.end-1, 0))}
-	if c := o.closed; len(o.q.groups) > 0 {
+	c := o.closed
+	if len(o.q.groups) > 0 {
 		c.groupKey = o.q.appendKeyText(c.groupKey[:0], o.groups.keys.get(g.key), true)
 		row.Key = c.groupKey
 	}

@@ -206,7 +206,8 @@ func (r *groupRow) read(a *aggregation) bool {
 	}
 	for i := range r.Aggregates {
 		v, fits := a.result(cells, i)
-		if r.values[len(r.Groups)+i] = v; !fits {
+		r.values[len(r.Groups)+i] = v
+		if !fits {
 			r.counts.noteUnusable(&Expr{Text: r.Aggregates[i].Text})
 		}
 	}

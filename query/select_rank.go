@@ -164,7 +164,8 @@ func (r *ranking) trim() {
 
 func (r *ranking) compare(a, b []Value) int {
 	for i := range r.order {
-		k, v, w := &r.order[i], &a[i], &b[i]
+		k := &r.order[i]
+		v, w := &a[i], &b[i]
 		switch vNull, wNull := v.kind <= Null, w.kind <= Null; {
 		case vNull && wNull:
 		case vNull || wNull:

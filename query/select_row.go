@@ -122,7 +122,8 @@ func (r *selectRow) lookUp(i int) bool {
 	if key := r.lookups[i].key(); key.kind > Null {
 		r.key = appendAsText(r.key[:0], key)
 		if row, found := r.tables[i].find(r.key); found {
-			if r.load(table, row); r.lookups[i].on() {
+			r.load(table, row)
+			if r.lookups[i].on() {
 				return true
 			}
 		}
@@ -165,10 +166,12 @@ func (e *evaluator) judgeRow(m *Message) verdict {
 	if e.q.window.none() {
 		return matched
 	}
-	if e.timeOf(m); e.timed {
+	e.timeOf(m)
+	if e.timed {
 		return matched
 	}
-	if e.why = errNotATime; e.sql.time != nil {
+	e.why = errNotATime
+	if e.sql.time != nil {
 		e.why = whyNoTimeIn(e.sql.WindowTime, e.sql.time())
 	}
 	return skipped

@@ -171,7 +171,8 @@ func (r *selectRun) finish() (*Rows, error) {
 	found.rows, found.TruncatedBy = r.ranked.finish()
 	size := 0
 	for i := range found.rows {
-		if size += len(found.rows[i].JSON) + 1; size > r.limits.outputMax() && i > 0 {
+		size += len(found.rows[i].JSON) + 1
+		if size > r.limits.outputMax() && i > 0 {
 			found.rows, found.TruncatedBy = found.rows[:i], "output"
 			break
 		}
@@ -259,7 +260,8 @@ func (p *Program) columnNames(rows []rankedRow) []string {
 
 func (r *Rows) warn() {
 	r.Warnings = append([]string{}, r.counts.warnings()...)
-	if first := r.FirstSkipped; r.Skipped > 0 {
+	first := r.FirstSkipped
+	if r.Skipped > 0 {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("skipped %s, %s", plural(r.Skipped, "message"), first.describe()))
 	}
 	unusable := r.counts.unusableByText()

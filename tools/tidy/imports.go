@@ -117,7 +117,9 @@ var arrows = map[string][]string{
 		"broker/problem", "engine", "netpoll", "internal/budget", "internal/headerjson", "internal/codec",
 		"internal/jsonscan", "internal/metrics", "internal/record", "query", "query/schema",
 	},
-	"query":                {"internal/codec", "internal/jsonscan", "internal/strictjson", "internal/textfile", "internal/typo"},
+	"query": {
+		"internal/codec", "internal/jsonscan", "internal/strictjson", "internal/textfile", "internal/typo",
+	},
 	"query/schema":         {"query", "internal/jsonscan", "internal/textfile"},
 	"broker/internal/cron": {"internal/units"},
 	"broker/problem":       {},
