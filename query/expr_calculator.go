@@ -4,6 +4,7 @@ import (
 	"math/big"
 
 	"ayder/internal/invariant"
+	"ayder/internal/jsonscan"
 )
 
 // Limits of the expressions of one row. They count bytes, not time, so a replay meets them in the same rows. What
@@ -37,6 +38,7 @@ type calculator struct {
 	// For reuse.
 	canonical [2]canonicalizer
 	wide      [2]big.Int
+	scan      jsonscan.Scanner
 }
 
 // newCalculator reads leaves other than constants from values[slot(leaf)]. It calls unusable with an operand whose
@@ -127,7 +129,7 @@ func (c *calculator) keep(texts []byte) []byte {
 // text is keep for a text of any length.
 func (c *calculator) text(texts []byte) Value {
 	if len(texts) > c.textsMax {
-		c.looked += len(texts) - len(c.texts)
+		c.looked += exprWorkMax + 1 // or each function of the row might make as much in vain
 		return unfit
 	}
 	return StringValue(c.keep(texts))

@@ -2,8 +2,12 @@ package query
 
 import (
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"strings"
+
+	"ayder/internal/typo"
 )
 
 // CheckExpr finds what is wrong with an expression whatever the messages are. The error is an *ExprError. Arguments
@@ -39,7 +43,35 @@ func exprError(e *Expr, format string, args ...any) error {
 }
 
 func unknownFunction(e *Expr) error {
+	if near := typo.Nearest(e.Op, FunctionNames()); near != "" {
+		return exprError(e, "unknown function %s; did you mean %s?", e.Op, near)
+	}
 	return exprError(e, "unknown function %s", e.Op)
+}
+
+// constantText is the i-th argument, which must be a text constant if it is given.
+func constantText(e *Expr, i int, what string) (string, error) {
+	if i >= len(e.Args) {
+		return "", nil
+	}
+	if arg := e.Args[i]; arg.Value.kind != String {
+		return "", exprError(arg, "the %s of %s must be a text constant", what, e.Op)
+	}
+	return string(e.Args[i].Value.text), nil
+}
+
+// namedBy looks up the i-th argument in a table of names in lower case.
+func namedBy[T any](e *Expr, i int, what string, table map[string]T) (T, error) {
+	name, err := constantText(e, i, what)
+	found, ok := table[strings.ToLower(name)]
+	if err != nil || ok {
+		return found, err
+	}
+	hint := ""
+	if near := typo.Nearest(name[:min(len(name), 60)], slices.Sorted(maps.Keys(table))); near != "" {
+		hint = "; did you mean " + near + "?"
+	}
+	return found, exprError(e.Args[i], "%s does not support the %s %s%s", e.Op, what, shownConstant(e.Args[i]), hint)
 }
 
 func shownOp(e *Expr) string {

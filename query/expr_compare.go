@@ -149,7 +149,7 @@ func checkComparedTime(e *Expr) (evalFunc, error) {
 		other := e.Args[1-i]
 		isTime := other.Op == OpWindowStart || other.Op == OpWindowEnd || (other.Op == OpMeta && other.Name == MetaTime)
 		if _, fits := convertConstant(arg.Value, 'w'); isTime && (!fits || arg.Value.kind == Duration) {
-			return nil, exprError(arg, "%s is not a time, such as '2024-03-10 08:00:00'", shownConstant(arg))
+			return nil, notATimeError(arg)
 		}
 	}
 	return nil, nil

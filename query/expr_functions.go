@@ -1,9 +1,13 @@
 package query
 
 import (
+	"bytes"
 	"maps"
 	"math"
 	"slices"
+	"unicode"
+
+	"ayder/internal/portablemath"
 )
 
 // function is an operator or a scalar function. It has eval, prepare, compile or condition.
@@ -59,6 +63,81 @@ func init() {
 		"%":   arithmetic('%'),
 		"mod": arithmetic('%'),
 		"neg": {takes: "q", eval: evalNeg},
+
+		"cast": {takes: "as|ii", prepare: prepareCast},
+
+		"abs":     {takes: "n", eval: evalAbs},
+		"sign":    {takes: "n", eval: evalSign},
+		"round":   {takes: "n|i", eval: rounder(halfAway)},
+		"trunc":   {takes: "n|i", eval: rounder(towardZero)},
+		"floor":   {takes: "n", eval: rounder(downward)},
+		"ceil":    {takes: "n", eval: rounder(upward)},
+		"pi":      {eval: func(*calculator, []Value) Value { return FloatValue(math.Pi) }},
+		"sqrt":    ofDouble(math.Sqrt),
+		"exp":     ofDouble(portablemath.Exp),
+		"ln":      ofDouble(portablemath.Ln),
+		"log":     {takes: "n|n", eval: evalLog},
+		"log10":   {takes: "n", eval: evalLog},
+		"log2":    ofDouble(portablemath.Log2),
+		"sin":     ofDouble(portablemath.Sin),
+		"cos":     ofDouble(portablemath.Cos),
+		"tan":     ofDouble(portablemath.Tan),
+		"radians": ofDouble(func(x float64) float64 { return x * (math.Pi / 180) }),
+		"degrees": ofDouble(func(x float64) float64 { return x * (180 / math.Pi) }),
+		"pow":     ofDoubles(portablemath.Pow),
+		"atan2":   ofDoubles(portablemath.Atan2),
+
+		"||":          {takes: "aa", eval: evalConcat},
+		"like":        like(false),
+		"ilike":       like(true),
+		"concat":      {takes: "a...", nulls: true, eval: evalConcat},
+		"concat_ws":   {takes: "aa...", nulls: true, eval: evalConcatWith},
+		"length":      {takes: "l", eval: evalLength},
+		"lower":       {takes: "s", eval: caseMapper(unicode.ToLower)},
+		"upper":       {takes: "s", eval: caseMapper(upperCase)},
+		"trim":        {takes: "s|s", eval: trimmer(bytes.TrimFunc)},
+		"ltrim":       {takes: "s|s", eval: trimmer(bytes.TrimLeftFunc)},
+		"rtrim":       {takes: "s|s", eval: trimmer(bytes.TrimRightFunc)},
+		"substring":   {takes: "si|i", eval: evalSubstring},
+		"left":        {takes: "si", eval: evalLeft},
+		"right":       {takes: "si", eval: evalRight},
+		"replace":     {takes: "sss", eval: evalReplace},
+		"strpos":      {takes: "ss", eval: evalStrpos},
+		"contains":    {takes: "la", eval: evalContains},
+		"starts_with": ofTexts(bytes.HasPrefix),
+		"ends_with":   ofTexts(bytes.HasSuffix),
+		"split_part":  {takes: "ssi", eval: evalSplitPart},
+		"lpad":        {takes: "sis", eval: padder(true)},
+		"rpad":        {takes: "sis", eval: padder(false)},
+		"reverse":     {takes: "s", eval: evalReverse},
+
+		"regexp_matches": {takes: "ss|s", prepare: prepareRegexpMatches},
+		"regexp_extract": {takes: "ss|is", prepare: prepareRegexpExtract},
+		"regexp_replace": {takes: "sss|s", prepare: prepareRegexpReplace},
+
+		"array_length":  {takes: "j", eval: evalLength},
+		"list_contains": {takes: "ja", eval: evalContains},
+
+		"date_trunc":   {takes: "st", prepare: prepareDateTrunc},
+		"date_diff":    {takes: "stt", prepare: prepareDateDiff},
+		"date_part":    {takes: "sw", prepare: prepareDatePart},
+		"time_bucket":  {takes: "dt|w", eval: evalTimeBucket},
+		"epoch":        {takes: "w", eval: evalEpoch},
+		"epoch_ms":     {takes: "w", eval: evalEpochMs},
+		"to_timestamp": {takes: "n", eval: evalToTimestamp},
+		"strftime":     {takes: "ts", prepare: prepareStrftime},
+		"strptime":     {takes: "ss", prepare: prepareStrptime},
+	}
+	for name, part := range dateParts {
+		functions[name] = &function{takes: "t", eval: func(_ *calculator, args []Value) Value {
+			return IntValue(int64(part(args[0].utc())))
+		}}
+	}
+	for alias, name := range map[string]string{
+		"ceiling": "ceil", "power": "pow", "len": "length", "substr": "substring", "instr": "strpos",
+		"datediff": "date_diff",
+	} {
+		functions[alias] = functions[name]
 	}
 }
 
@@ -132,6 +211,7 @@ var argumentTypes = map[byte]string{
 	'd': "an interval",
 	'q': "a number or an interval",
 	'w': "a number, a time or an interval",
+	'j': "an array",
 	'l': "text or an array",
 }
 
@@ -160,6 +240,8 @@ func convertArgument(v *Value, want byte) (ok bool) {
 		return v.summable()
 	case 'w':
 		return v.summable() || convertArgument(v, 't')
+	case 'j':
+		return v.isArray()
 	case 'l':
 		return v.isText() || v.isArray()
 	}

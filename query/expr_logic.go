@@ -39,7 +39,11 @@ func (c *calculator) condition(e *Expr) func() truth {
 	if f := functions[e.Op]; f != nil && f.condition != nil {
 		return f.condition(c, e)
 	}
-	o := c.argument(e, 'b')
+	return c.truth(e, c.argument(e, 'b'))
+}
+
+// truth reads o, which is e compiled, as a condition.
+func (c *calculator) truth(e *Expr, o operand) func() truth {
 	return func() truth {
 		v := o.get()
 		if v.kind == Bool {

@@ -1,0 +1,200 @@
+package query
+
+import (
+	"bytes"
+	"errors"
+	"regexp"
+	"regexp/syntax"
+	"strings"
+	"unicode/utf8"
+)
+
+const (
+	regexpBytesMax = 1000
+	regexpSizeMax  = 1000 // instructions, of which a large class of characters counts as many
+	regexpStepWork = 4    // what an instruction costs for a byte of text, in bytes that could have been read instead
+)
+
+// pattern is a regular expression in RE2's syntax. A search takes time in proportion to the text and to cost.
+type pattern struct {
+	*regexp.Regexp
+	source string // complete in itself, so that it can be a part of another
+	cost   int
+	global bool
+}
+
+// preparePattern compiles the second argument of e, with options that may be the argument at optionsAt.
+func preparePattern(e *Expr, optionsAt int, allowed string) (*pattern, error) {
+	source, err := constantText(e, 1, "pattern")
+	if err != nil {
+		return nil, err
+	}
+	options, err := constantText(e, optionsAt, "options")
+	if err != nil {
+		return nil, err
+	}
+	if strings.Trim(options, allowed) != "" {
+		return nil, exprError(e.Args[optionsAt], "the options of %s are the letters of '%s'", e.Op, allowed)
+	}
+	flags := syntax.Perl
+	if strings.LastIndexByte(options, 'i') > strings.LastIndexByte(options, 'c') {
+		flags |= syntax.FoldCase
+	}
+	if strings.Contains(options, "s") {
+		flags |= syntax.DotNL
+	}
+	p, err := compilePattern(source, flags)
+	if err != nil {
+		return nil, exprError(e.Args[1], "%v", err)
+	}
+	p.global = strings.Contains(options, "g")
+	return p, nil
+}
+
+func compilePattern(source string, flags syntax.Flags) (*pattern, error) {
+	tooLarge := errors.New("the regular expression is too large")
+	if len(source) > regexpBytesMax {
+		return nil, tooLarge
+	}
+	tree, err := syntax.Parse(source, flags)
+	if err != nil {
+		return nil, err
+	}
+	program, err := syntax.Compile(tree.Simplify())
+	if err != nil {
+		return nil, err
+	}
+	size := 0
+	for _, instruction := range program.Inst {
+		size += 1 + len(instruction.Rune)/16
+	}
+	if size > regexpSizeMax {
+		return nil, tooLarge
+	}
+	p := &pattern{source: tree.String(), cost: regexpStepWork * len(program.Inst)}
+	p.Regexp, err = regexp.Compile(p.source)
+	return p, err
+}
+
+func prepareRegexpMatches(e *Expr) (evalFunc, error) {
+	p, err := preparePattern(e, 2, "cis")
+	return func(c *calculator, args []Value) Value {
+		if !c.spend(p.cost * len(args[0].text)) {
+			return unfit
+		}
+		return BoolValue(p.Match(args[0].text))
+	}, err
+}
+
+func prepareRegexpExtract(e *Expr) (evalFunc, error) {
+	p, err := preparePattern(e, 3, "cis")
+	return func(c *calculator, args []Value) Value {
+		text, group := args[0].text, int64(0)
+		if len(args) > 2 {
+			group = position(args[2])
+		}
+		if group < 0 || !c.spend(p.cost*len(text)) {
+			return unfit
+		}
+		return StringValue(submatch(text, p.FindSubmatchIndex(text), int(group)))
+	}, err
+}
+
+// submatch is empty for a group that took no part in the match.
+func submatch(text []byte, match []int, group int) []byte {
+	if group >= len(match)/2 || match[2*group] < 0 {
+		return nil
+	}
+	return text[match[2*group]:match[2*group+1]]
+}
+
+func prepareRegexpReplace(e *Expr) (evalFunc, error) {
+	p, err := preparePattern(e, 3, "cgis")
+	if err != nil {
+		return nil, err
+	}
+	if !p.canExpand(e.Args[2].Value.text) {
+		return nil, exprError(e.Args[2], `a backslash in a replacement must be followed by a group's number or by \`)
+	}
+	r := &replacer{pattern: p}
+	if p.global {
+		if r.later, err = regexp.Compile("(?s:.)(" + p.source + ")"); err != nil {
+			return nil, exprError(e.Args[1], "%v", err)
+		}
+	}
+	return r.replace, nil
+}
+
+func (p *pattern) canExpand(template []byte) bool {
+	for {
+		_, after, found := bytes.Cut(template, []byte(`\`))
+		if !found {
+			return true
+		}
+		if len(after) == 0 || (after[0] != '\\' && int(after[0]-'0') > min(p.NumSubexp(), 9)) {
+			return false
+		}
+		template = after[1:]
+	}
+}
+
+// replacer is regexp_replace. It does not use ReplaceAll, whose time can be quadratic and which cannot be stopped.
+type replacer struct {
+	*pattern
+	later  *regexp.Regexp // the pattern behind one character, which ^ and \b look at
+	reader bytes.Reader   // tells how far a search has read
+}
+
+func (r *replacer) replace(c *calculator, args []Value) Value {
+	b, text, template := c.texts, args[0].text, args[2].text
+	if !r.canExpand(template) || !c.spend(r.cost*len(text)) {
+		return unfit
+	}
+	copied := 0
+	for match := r.FindSubmatchIndex(text); match != nil && len(b) <= c.textsMax; {
+		b = append(b, text[copied:match[0]]...)
+		for i := 0; i < len(template) && len(b) <= c.textsMax; i++ {
+			if template[i] != '\\' {
+				b = append(b, template[i])
+			} else if i++; template[i] == '\\' {
+				b = append(b, '\\')
+			} else {
+				b = append(b, submatch(text, match, int(template[i]-'0'))...)
+			}
+		}
+		copied = match[1]
+		if match = r.next(c, text, match); !c.spend(len(template)) {
+			return unfit
+		}
+	}
+	return c.text(append(b, text[copied:]...))
+}
+
+// next is the match after the given one. An empty match does not count where that one ends.
+func (r *replacer) next(c *calculator, text []byte, last []int) []int {
+	if !r.global {
+		return nil
+	}
+	from := last[1] // of the character before the first place where it may begin
+	if last[1] > last[0] {
+		_, size := utf8.DecodeLastRune(text[:from])
+		from -= size
+	}
+	r.reader.Reset(text[from:])
+	match := r.later.FindReaderSubmatchIndex(&r.reader)
+	c.looked += r.cost * (len(text) - from - r.reader.Len())
+	r.reader.Reset(nil)
+	if match == nil {
+		return nil
+	}
+	match = match[2:]
+	for i := range match {
+		if match[i] >= 0 {
+			match[i] += from
+		}
+	}
+	if match[1] == last[1] {
+		return r.next(c, text, match)
+	}
+	return match
+}

@@ -1,0 +1,243 @@
+package query
+
+import (
+	"bytes"
+	"math"
+	"unicode"
+	"unicode/utf8"
+
+	"ayder/internal/jsonscan"
+)
+
+// Positions in text count code points. A byte that is not UTF-8 counts as one.
+
+func ofTexts(f func(a, b []byte) bool) *function {
+	return &function{takes: "ss", eval: func(_ *calculator, args []Value) Value {
+		return BoolValue(f(args[0].text, args[1].text))
+	}}
+}
+
+func evalConcat(c *calculator, args []Value) Value { return c.join(args, &nullResult) }
+
+func evalConcatWith(c *calculator, args []Value) Value {
+	if args[0].kind <= Null {
+		return nullResult
+	}
+	return c.join(args[1:], &args[0])
+}
+
+// join leaves out what is NULL.
+func (c *calculator) join(parts []Value, separator *Value) Value {
+	b, before := c.texts, &nullResult
+	for i := 0; i < len(parts) && len(b) <= c.textsMax; i++ {
+		if parts[i].kind > Null {
+			b = appendAsText(appendAsText(b, before), &parts[i])
+			before = separator
+		}
+	}
+	return c.text(b)
+}
+
+func evalLength(c *calculator, args []Value) Value {
+	text := args[0].text
+	if args[0].isText() {
+		return IntValue(characters(text))
+	}
+	var n int64
+	for item, i := c.scan.Element(text, 0); item != nil; item, i = c.scan.Element(text, i) {
+		n++
+	}
+	return IntValue(n)
+}
+
+// evalContains looks for text in text, or for an element of an array.
+func evalContains(c *calculator, args []Value) Value {
+	text, wanted := args[0].text, &args[1]
+	if args[0].isText() {
+		if !wanted.isText() {
+			return unfit
+		}
+		return BoolValue(bytes.Contains(text, wanted.text))
+	}
+	var field comparand
+	for item, i := c.scan.Element(text, 0); item != nil; item, i = c.scan.Element(text, i) {
+		v, mark := StringValue(nil), len(c.texts)
+		if item[0] == '"' {
+			v.text = c.keep(jsonscan.AppendText(c.texts, item[1:len(item)-1]))
+		} else {
+			v = jsonValue(item)
+		}
+		same := c.same(&field, &v, &field, wanted)
+		if c.texts = c.texts[:mark]; same {
+			return BoolValue(true)
+		}
+		if !c.spend(len(wanted.text)) {
+			return unfit
+		}
+	}
+	return BoolValue(false)
+}
+
+func caseMapper(mapping func(rune) rune) evalFunc {
+	return func(c *calculator, args []Value) Value { return c.text(appendMapped(c.texts, args[0].text, mapping)) }
+}
+
+func upperCase(r rune) rune {
+	if r == 'ß' {
+		return 'ẞ' // as in DuckDB
+	}
+	return unicode.ToUpper(r)
+}
+
+func appendMapped(b, text []byte, mapping func(rune) rune) []byte {
+	for len(text) > 0 {
+		r, size := utf8.DecodeRune(text)
+		if r == utf8.RuneError {
+			b = append(b, text[:size]...)
+		} else {
+			b = utf8.AppendRune(b, mapping(r))
+		}
+		text = text[size:]
+	}
+	return b
+}
+
+// trimmer removes the given characters, or else spaces. Tabs and line breaks are not spaces.
+func trimmer(trim func([]byte, func(rune) bool) []byte) evalFunc {
+	isSpace := func(r rune) bool { return r == ' ' || (r >= utf8.RuneSelf && unicode.Is(unicode.Zs, r)) }
+	return func(c *calculator, args []Value) Value {
+		if len(args) == 1 {
+			return StringValue(trim(args[0].text, isSpace))
+		}
+		set := args[1].text
+		text := trim(args[0].text, func(r rune) bool { return c.spend(len(set)) && bytes.ContainsRune(set, r) })
+		if !c.spend(0) {
+			return unfit
+		}
+		return StringValue(text)
+	}
+}
+
+func characters(text []byte) (n int64) {
+	for range string(text) {
+		n++
+	}
+	return n
+}
+
+// bytesOfFirst is the length of the first n characters, or of as many as there are.
+func bytesOfFirst(text []byte, n int64) (end int) {
+	for ; n > 0 && end < len(text); n-- {
+		_, size := utf8.DecodeRune(text[end:])
+		end += size
+	}
+	return end
+}
+
+// position is an integer argument, cut to a range in which sums do not overflow.
+func position(v Value) int64 { return max(math.MinInt32, min(v.Int(), math.MaxInt32)) }
+
+// evalSubstring counts a negative start from the end, and takes a negative length before the start.
+func evalSubstring(_ *calculator, args []Value) Value {
+	text, from, to := args[0].text, position(args[1])-1, int64(math.MaxInt64)
+	if from < -1 {
+		from += characters(text) + 1
+	}
+	if len(args) > 2 {
+		to = from + position(args[2])
+	}
+	return StringValue(text[bytesOfFirst(text, min(from, to)):bytesOfFirst(text, max(from, to))])
+}
+
+func evalLeft(_ *calculator, args []Value) Value {
+	text, n := args[0].text, position(args[1])
+	if n < 0 {
+		n += characters(text)
+	}
+	return StringValue(text[:bytesOfFirst(text, n)])
+}
+
+func evalRight(_ *calculator, args []Value) Value {
+	text, skipped := args[0].text, -position(args[1])
+	if skipped <= 0 {
+		skipped += characters(text)
+	}
+	return StringValue(text[bytesOfFirst(text, skipped):])
+}
+
+func evalReplace(c *calculator, args []Value) Value {
+	b, text, old := c.texts, args[0].text, args[1].text
+	if len(old) == 0 {
+		return StringValue(text)
+	}
+	for found := true; found && len(b) <= c.textsMax; {
+		var before []byte
+		before, text, found = bytes.Cut(text, old)
+		if b = append(b, before...); found {
+			b = append(b, args[2].text...)
+		}
+	}
+	return c.text(b)
+}
+
+func evalStrpos(_ *calculator, args []Value) Value {
+	before, _, found := bytes.Cut(args[0].text, args[1].text)
+	if !found {
+		return IntValue(0)
+	}
+	return IntValue(characters(before) + 1)
+}
+
+func evalSplitPart(_ *calculator, args []Value) Value {
+	text, separator, n := args[0].text, args[1].text, position(args[2])
+	if len(separator) == 0 { // each character is a part
+		if n < 0 {
+			n += characters(text) + 1
+		}
+		return StringValue(text[bytesOfFirst(text, n-1):bytesOfFirst(text, n)])
+	}
+	if n < 0 {
+		n += int64(bytes.Count(text, separator)) + 2
+	}
+	var part []byte
+	for ; n > 0 && len(text) > 0; n-- {
+		part, text, _ = bytes.Cut(text, separator)
+	}
+	if n > 0 {
+		part = nil
+	}
+	return StringValue(part)
+}
+
+func padder(left bool) evalFunc {
+	return func(c *calculator, args []Value) Value {
+		text, n, fill := args[0].text, position(args[1]), args[2].text
+		if n -= characters(text); n <= 0 {
+			return StringValue(text[:bytesOfFirst(text, position(args[1]))])
+		}
+		if len(fill) == 0 || n > int64(c.textsMax) {
+			return unfit
+		}
+		b := c.texts
+		if !left {
+			b = append(b, text...)
+		}
+		for each := characters(fill); n > 0 && len(b) <= c.textsMax; n -= each {
+			b = append(b, fill[:bytesOfFirst(fill, n)]...)
+		}
+		if left {
+			b = append(b, text...)
+		}
+		return c.text(b)
+	}
+}
+
+func evalReverse(c *calculator, args []Value) Value {
+	b := c.texts
+	for text := args[0].text; len(text) > 0; {
+		_, size := utf8.DecodeLastRune(text)
+		b = append(b, text[len(text)-size:]...)
+		text = text[:len(text)-size]
+	}
+	return c.text(b)
+}

@@ -1,0 +1,137 @@
+package query
+
+import (
+	"maps"
+	"time"
+)
+
+// bucketOrigin is a Monday, so that buckets of weeks begin on one.
+var bucketOrigin = TimeAt(time.Date(2000, 1, 3, 0, 0, 0, 0, time.UTC).Unix(), 0)
+
+// dateParts are functions, and the parts of date_part.
+var dateParts = map[string]func(time.Time) int{
+	"year":      time.Time.Year,
+	"quarter":   func(t time.Time) int { return (int(t.Month()) + 2) / 3 },
+	"month":     func(t time.Time) int { return int(t.Month()) },
+	"day":       time.Time.Day,
+	"hour":      time.Time.Hour,
+	"minute":    time.Time.Minute,
+	"second":    time.Time.Second,
+	"dayofweek": func(t time.Time) int { return int(t.Weekday()) },
+	"isodow":    isoWeekday,
+	"dayofyear": time.Time.YearDay,
+	"week":      isoWeek,
+
+	"millisecond": func(t time.Time) int { return t.Second()*1e3 + t.Nanosecond()/1e6 },
+	"microsecond": func(t time.Time) int { return t.Second()*1e6 + t.Nanosecond()/1e3 },
+}
+
+func isoWeekday(t time.Time) int { return (int(t.Weekday())+6)%7 + 1 }
+
+func isoWeek(t time.Time) int {
+	_, week := t.ISOWeek()
+	return week
+}
+
+func prepareDatePart(e *Expr) (evalFunc, error) {
+	parts := maps.Clone(dateParts)
+	for name, part := range dateParts {
+		if _, isUnit := timeUnits[name]; isUnit {
+			parts[name+"s"] = part
+		}
+	}
+	parts["dow"], parts["doy"], parts["epoch"] = parts["dayofweek"], parts["dayofyear"], nil
+	part, err := namedBy(e, 0, "part", parts)
+	return func(c *calculator, args []Value) Value {
+		if part == nil {
+			return evalEpoch(c, args[1:])
+		}
+		if t, ok := args[1].toTime(); ok {
+			return IntValue(int64(part(t.utc())))
+		}
+		return unfit
+	}, err
+}
+
+// micros is a bounded Time or Duration in microseconds, rounded down.
+func (v *Value) micros() int64 { return v.Int()*1e6 + int64(v.nanos/1e3) }
+
+// months counts from the year 0.
+func (v *Value) months() int64 {
+	year, month, _ := v.utc().Date()
+	return int64(year)*12 + int64(month) - 1
+}
+
+func floorMod(a, b int64) int64 { return a - floorDiv(a, b)*b }
+
+// timeBucket is the last time up to t that is a whole number of widths from the origin.
+func timeBucket(widthMicros int64, t, origin *Value) Value {
+	past := floorMod(floorMod(t.micros(), widthMicros)-floorMod(origin.micros(), widthMicros), widthMicros)
+	return bounded(TimeAt(t.Int()-past/1e6, (int64(t.nanos/1e3)-past%1e6)*1e3))
+}
+
+// evalTimeBucket takes a width, a time, and optionally an origin or an offset from the usual one.
+func evalTimeBucket(_ *calculator, args []Value) Value {
+	width, origin := bounded(args[0]), bucketOrigin
+	if len(args) > 2 && args[2].kind == Duration {
+		origin = calculateTimes('+', origin, args[2])
+	} else if len(args) > 2 {
+		origin = castToTime(nil, &args[2])
+	}
+	if width.micros() <= 0 || origin.kind == Missing {
+		return unfit
+	}
+	return timeBucket(width.micros(), &args[1], &origin)
+}
+
+func prepareDateTrunc(e *Expr) (evalFunc, error) {
+	unit, err := namedBy(e, 0, "unit", timeUnits)
+	return func(_ *calculator, args []Value) Value {
+		if unit.months == 0 {
+			return timeBucket(unit.nanos/1e3, &args[1], &bucketOrigin)
+		}
+		months := floorDiv(args[1].months(), unit.months) * unit.months
+		return bounded(TimeAt(time.Date(0, time.Month(months+1), 1, 0, 0, 0, 0, time.UTC).Unix(), 0))
+	}, err
+}
+
+// prepareDateDiff counts the boundaries of a unit between two times, but whole weeks between their dates.
+func prepareDateDiff(e *Expr) (evalFunc, error) {
+	unit, err := namedBy(e, 0, "unit", timeUnits)
+	return func(c *calculator, args []Value) Value {
+		from, to := &args[1], &args[2]
+		switch {
+		case unit.months > 0:
+			return IntValue(floorDiv(to.months(), unit.months) - floorDiv(from.months(), unit.months))
+		case unit.nanos > secondsPerDay*1e9:
+			return IntValue((floorDiv(to.Int(), secondsPerDay) - floorDiv(from.Int(), secondsPerDay)) / 7)
+		}
+		x, y := IntValue(floorDiv(to.micros(), unit.nanos/1e3)), IntValue(floorDiv(from.micros(), unit.nanos/1e3))
+		return c.calculate('-', &x, &y)
+	}, err
+}
+
+// evalEpoch is a time or an interval in seconds.
+func evalEpoch(_ *calculator, args []Value) Value {
+	v := bounded(args[0])
+	if args[0].isNumber() {
+		v = castToTime(nil, &args[0])
+	}
+	if v.kind == Missing {
+		return unfit
+	}
+	return FloatValue(float64(v.micros()) / 1e6)
+}
+
+// evalEpochMs makes a time of a number, and a number of a time or an interval.
+func evalEpochMs(_ *calculator, args []Value) Value {
+	switch v := &args[0]; {
+	case v.isNumber():
+		return castToTime(nil, v)
+	case bounded(*v).kind != Missing:
+		return IntValue(floorDiv(v.micros(), 1e3))
+	}
+	return unfit
+}
+
+func evalToTimestamp(_ *calculator, args []Value) Value { return fromMicros(Time, args[0].Float()*1e6) }
