@@ -28,10 +28,11 @@ type group struct {
 // known group allocates nothing. A batch run keeps every cell until it ends. A pipeline closes windows as time passes.
 type aggregation struct {
 	q          *Query
+	fromSQL    bool
 	continuous bool
 	upgraded   bool   // overlapping windows share cells; until then, each cell is of one window
 	horizon    int64  // windows that end here or before are closed: the watermark. math.MinInt64: none
-	arrivals   uint64 // messages that went into shared cells
+	arrivals   uint64 // messages that went into shared cells; with SQL, all
 
 	groups  keyTable[group]
 	keys    arena
@@ -48,6 +49,8 @@ type aggregation struct {
 	canonical canonicalizer
 	near      []int32 // the cells that the closing window may have, in the order of their tree
 	ofRow     []int32 // those that it has
+
+	lastRestored int32 // the cell whose members Load reads next
 
 	textMax   int // bytes of an aggregate, and of all of a batch run
 	cellShown int // bytes of an aggregate without its group, about
@@ -75,6 +78,8 @@ func newAggregation(q *Query) *aggregation {
 		groups: newKeyTable[group](), clones: make([]Value, len(q.measures)),
 		resultTexts: make([][]byte, len(q.measures)),
 	}
+	a.fromSQL = len(q.measures) > 0 && q.measures[0].fromSQL
+	a.upgraded = a.fromSQL // also in a batch run, whose sums are then rounded as a pipeline's are
 	a.cells = newCellStore(q.measures, a.groups.hash(nil))
 	if !q.window.none() {
 		a.cellShown += shownWindowBytes
@@ -88,7 +93,7 @@ func newAggregation(q *Query) *aggregation {
 // countedBytes is the memory that limits count. It is the same however the cells came about.
 func (a *aggregation) countedBytes() int {
 	return int(a.groups.count)*groupBytes + 2*a.keys.used +
-		int(a.cells.count)*(cellBytes+len(a.q.measures)*sumBytes) + a.cells.textBytes
+		int(a.cells.count)*(cellBytes+len(a.q.measures)*sumBytes) + a.cells.textBytes + a.cells.collected().counted
 }
 
 // shownBytes is the size of a batch run's aggregates as JSON, about.
@@ -109,15 +114,16 @@ func (a *aggregation) spread() int64 {
 
 // add takes a message's values. It is late when every window that it belongs to is closed, and then changes nothing.
 func (a *aggregation) add(values []Value, ts int64) (late bool) {
-	clear(a.clones)
-	a.key = a.key[:0]
+	if !a.upgraded {
+		clear(a.clones)
+	}
+	key := a.key[:0]
 	for i := range a.q.groups {
-		v := &values[a.q.groups[i].place]
-		if v.kind == JSON {
-			a.key = appendBytes(a.key, JSON, a.canonical.of(v.text))
-		} else {
-			a.key = appendGroupKey(a.key, *v)
-		}
+		key = a.canonical.appendKey(key, &values[a.q.groups[i].place])
+	}
+	a.key = key
+	if a.fromSQL {
+		a.arrivals++
 	}
 	switch w := &a.q.window; {
 	case w.none():
@@ -142,7 +148,7 @@ func (a *aggregation) addToWindows(values []Value, ts int64) (late bool) {
 	first := last
 	if w.size > w.advance {
 		first = w.lastStart(max(ts, a.horizon)-w.size) + w.advance
-		if a.upgraded {
+		if a.upgraded && !a.fromSQL {
 			a.arrivals++
 		}
 	}
@@ -167,7 +173,7 @@ func (a *aggregation) addToWindows(values []Value, ts int64) (late bool) {
 // formerGroup is the group that an earlier version made for these values under another key (see appendFormerKey), or
 // none. Its open windows go on taking their messages, so that an upgrade does not split them.
 func (a *aggregation) formerGroup(values []Value) int32 {
-	if !a.continuous ||
+	if !a.continuous || a.fromSQL ||
 		!slices.ContainsFunc(a.q.groups, func(g named) bool { return values[g.place].hasFormerKey() }) {
 		return none
 	}
@@ -208,7 +214,7 @@ func (a *aggregation) groupOf(key []byte) int32 {
 		}
 	}
 	g := group{key: a.keys.keep(key), root: none, place: none}
-	if !a.continuous {
+	if !a.continuous && !a.fromSQL {
 		g.shown = int32(min(len(a.q.appendGroup(nil, key)), math.MaxInt32))
 	}
 	return a.groups.add(hash, g)
@@ -245,46 +251,49 @@ func (a *aggregation) dropCell(g *group, c int32) {
 	a.shown -= a.cellShown + int(g.shown)
 }
 
-// accumulate adds values to a cell.
+// accumulate adds values to a cell. What that adds to a saved state is counted only where one is saved.
 func (a *aggregation) accumulate(c int32, values []Value) {
-	var sum accumulator
-	for i := range a.q.measures {
-		m := &a.q.measures[i]
-		a.cells.load(c, i, &sum)
-		switch {
-		case m.place < 0:
-			sum.count++
-		case sum.add(m.op, values[m.place]):
-			sum.extreme = extreme{a.keep(values[m.place], sum.best.text, i), a.arrivals}
-		case m.op.ranks():
-			continue
+	s := &a.cells
+	for i := range s.columns {
+		switch m, col := &a.q.measures[i], &s.columns[i]; col.op {
+		case measureCount:
+			if m.place >= 0 && values[m.place].kind <= Null {
+				continue
+			}
+			n := col.counts.at(c)
+			*n++
+			if *n%0x80 == 0 {
+				s.savedBytes += uvarintBytes(*n) - uvarintBytes(*n-1)
+			}
+		case measureSum, measureAvg:
+			v, t := &values[m.place], col.tallies.at(c)
+			switch {
+			case !v.summable():
+			case a.continuous:
+				s.savedBytes -= t.savedBytes()
+				t.add(v)
+				s.savedBytes += t.savedBytes()
+			default:
+				t.add(v)
+			}
+		case measureMin, measureMax:
+			if v, e := &values[m.place], col.extremes.at(c); v.kind > Null && e.improves(col.op, v) {
+				s.setExtreme(e, extreme{a.keep(*v, e.best.text, i), a.arrivals})
+			}
+		default:
+			col.collector.add(c, m, values, a.arrivals)
 		}
-		a.cells.store(c, i, &sum)
 	}
 }
 
 // keep returns v in memory that the next message does not change. own is the text of the value that it replaces.
 func (a *aggregation) keep(v Value, own []byte, measure int) Value {
-	if v.kind == Decimal { // as it will be stored, so that it takes the same memory after a restart
-		if !a.q.measures[measure].fromSQL { // arithmetic on the result must stay exact
-			v = v.simplest()
-		}
-		if v.kind == Decimal {
-			a.digits = v.appendDigits(a.digits[:0])
-			v.text, v.places = a.digits, 0
-		}
+	if !a.fromSQL { // there, arithmetic on the result must stay exact
+		v = v.simplest()
 	}
-	switch {
-	case v.text == nil:
-		return v
-	case len(v.text) <= ownTextMax:
-		if cap(own) > ownTextMax { // others may have it, too
-			own = nil
-		}
-		v.text = append(own[:0], v.text...)
-		return v
-	case a.upgraded || a.q.measures[measure].fromSQL: // each measure counts its text, and has its own after a restart
-		return v.clone()
+	v = v.asStored(&a.digits)
+	if len(v.text) <= ownTextMax || a.upgraded { // each measure counts its text, and has its own after a restart
+		return v.copiedInto(own)
 	}
 	clone := &a.clones[a.q.measures[measure].first]
 	if clone.kind == Missing {
@@ -337,6 +346,10 @@ func (a *aggregation) sessionAfter(id int32, ts int64) int32 {
 // mergeCells adds the measures of one cell to another, and drops it.
 func (a *aggregation) mergeCells(g *group, into, from int32) {
 	for i := range a.q.measures {
+		if col := a.cells.columns[i].collector; col != nil {
+			col.merge(into, from)
+			continue
+		}
 		sum := a.merged([]int32{into, from}, i)
 		a.cells.store(into, i, &sum)
 	}
@@ -357,6 +370,9 @@ func (a *aggregation) merged(cells []int32, measure int) (sum accumulator) {
 // result is the value of a measure over the cells of a row. It is valid until that measure's next result, or until the
 // cells change. fits is false where it is null because a sum overflowed.
 func (a *aggregation) result(cells []int32, measure int) (v Value, fits bool) {
+	if col := a.cells.columns[measure].collector; col != nil {
+		return col.result(cells, &a.q.measures[measure]), true
+	}
 	sum := a.merged(cells, measure)
 	return sum.result(a.q.measures[measure].op, &a.resultTexts[measure])
 }
@@ -380,6 +396,9 @@ func (a *aggregation) shrunk() *aggregation {
 		a.canonical = canonicalizer{}
 		a.near, a.ofRow = nil, nil
 		clear(a.clones)
+		for _, col := range a.cells.collectors {
+			col.shrink()
+		}
 		return a
 	}
 	b := a.emptied()
@@ -392,6 +411,9 @@ func (a *aggregation) shrunk() *aggregation {
 			for i := range a.q.measures {
 				a.cells.load(c, i, &sum)
 				b.cells.store(to, i, &sum)
+			}
+			for i, col := range b.cells.collectors {
+				col.take(to, a.cells.collectors[i], c)
 			}
 		}
 	}

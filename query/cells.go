@@ -21,11 +21,12 @@ type cell struct {
 // The cells of a group are a treap, ordered by last and then first. Most groups have one cell, and a root costs them
 // four bytes; but one group may have a million, which come in any order.
 type cellStore struct {
-	cells    paged[cell]
-	columns  []column // by measure
-	free     int32
-	count    int32
-	treeSeed uint32
+	cells      paged[cell]
+	columns    []column    // by measure
+	collectors []collector // of those columns that have one
+	free       int32
+	count      int32
+	treeSeed   uint32
 
 	textBytes  int // of the values that min and max have kept
 	textHeld   int // their capacity
@@ -34,16 +35,21 @@ type cellStore struct {
 
 // column holds one measure of all cells. It stores only the part of an accumulator that the measure needs.
 type column struct {
-	op       measureOp
-	counts   paged[uint64]
-	tallies  paged[tally]
-	extremes paged[extreme]
+	op        measureOp
+	counts    paged[uint64]
+	tallies   paged[tally]
+	extremes  paged[extreme]
+	collector collector // if an accumulator cannot hold the measure
 }
 
 func newCellStore(measures []measure, treeSeed uint32) cellStore {
 	s := cellStore{columns: make([]column, len(measures)), free: none, treeSeed: treeSeed}
 	for i := range measures {
-		s.columns[i].op = measures[i].op
+		col := &s.columns[i]
+		col.op = measures[i].op
+		if col.collector = newCollector(col.op); col.collector != nil {
+			s.collectors = append(s.collectors, col.collector)
+		}
 	}
 	return s
 }
@@ -57,7 +63,7 @@ func (s *cellStore) load(c int32, measure int, sum *accumulator) {
 		sum.count = *col.counts.at(c)
 	case measureSum, measureAvg:
 		sum.tally = *col.tallies.at(c)
-	default:
+	case measureMin, measureMax:
 		sum.extreme = *col.extremes.at(c)
 	}
 }
@@ -73,13 +79,16 @@ func (s *cellStore) store(c int32, measure int, sum *accumulator) {
 		at := col.tallies.at(c)
 		s.savedBytes += sum.tally.savedBytes() - at.savedBytes()
 		*at = sum.tally
-	default:
-		at := col.extremes.at(c)
-		s.savedBytes += sum.extreme.savedBytes() - at.savedBytes()
-		s.textBytes += len(sum.best.text) - len(at.best.text)
-		s.textHeld += cap(sum.best.text) - cap(at.best.text)
-		*at = sum.extreme
+	case measureMin, measureMax:
+		s.setExtreme(col.extremes.at(c), sum.extreme)
 	}
+}
+
+func (s *cellStore) setExtreme(at *extreme, to extreme) {
+	s.savedBytes += to.savedBytes() - at.savedBytes()
+	s.textBytes += len(to.best.text) - len(at.best.text)
+	s.textHeld += cap(to.best.text) - cap(at.best.text)
+	*at = to
 }
 
 // emptySavedBytes is what the measures of a cell without messages take in a saved state.
@@ -90,7 +99,7 @@ func (s *cellStore) emptySavedBytes() (n int) {
 			n += uvarintBytes(0)
 		case measureSum, measureAvg:
 			n += new(tally).savedBytes()
-		default:
+		case measureMin, measureMax:
 			n += new(extreme).savedBytes()
 		}
 	}
@@ -110,8 +119,10 @@ func (s *cellStore) allocate() int32 {
 			col.counts.push(0)
 		case measureSum, measureAvg:
 			col.tallies.push(tally{})
-		default:
+		case measureMin, measureMax:
 			col.extremes.push(extreme{})
+		default:
+			col.collector.grow()
 		}
 	}
 	return s.cells.push(cell{})
@@ -184,6 +195,9 @@ func (s *cellStore) remove(root *int32, c int32) {
 	for i := range s.columns {
 		s.store(c, i, &empty)
 	}
+	for _, col := range s.collectors {
+		col.clear(c)
+	}
 	s.savedBytes -= at.savedBytes()
 	at.child[before], s.free = s.free, c
 	s.count--
@@ -225,15 +239,24 @@ func (s *cellStore) appendUntil(list []int32, root int32, ms int64) []int32 {
 	return list
 }
 
+// collected is what all collectors take.
+func (s *cellStore) collected() (all usage) {
+	for _, col := range s.collectors {
+		u := col.usage(s.count)
+		all = usage{all.plus(u.footprint), all.counted + u.counted, all.saved + u.saved}
+	}
+	return all
+}
+
 func (s *cellStore) footprint() footprint {
-	f := s.cells.footprint(s.count).plus(footprint{s.textHeld, s.textHeld})
+	f := s.cells.footprint(s.count).plus(footprint{s.textHeld, s.textHeld}).plus(s.collected().footprint)
 	for i := range s.columns {
 		switch col := &s.columns[i]; col.op {
 		case measureCount:
 			f = f.plus(col.counts.footprint(s.count))
 		case measureSum, measureAvg:
 			f = f.plus(col.tallies.footprint(s.count))
-		default:
+		case measureMin, measureMax:
 			f = f.plus(col.extremes.footprint(s.count))
 		}
 	}

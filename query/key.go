@@ -1,6 +1,9 @@
 package query
 
-import "math"
+import (
+	"encoding/binary"
+	"math"
+)
 
 // appendGroupKey encodes v, of which an array or object is canonical.
 func appendGroupKey(b []byte, v Value) []byte {
@@ -16,6 +19,19 @@ func appendGroupKey(b []byte, v Value) []byte {
 		}
 	}
 	return appendValue(b, v)
+}
+
+// appendKey is appendGroupKey for any value. It takes the shortest way for the most common ones.
+func (c *canonicalizer) appendKey(b []byte, v *Value) []byte {
+	switch {
+	case v.kind == Int:
+		return binary.LittleEndian.AppendUint64(append(b, byte(Int)), v.bits)
+	case v.kind == String && len(v.text) < 0x80 && !hasMark(v.text):
+		return append(append(b, byte(String), byte(len(v.text))), v.text...)
+	case v.kind == JSON:
+		return appendBytes(b, JSON, c.of(v.text))
+	}
+	return appendGroupKey(b, *v)
 }
 
 // appendKey encodes v for a join, whose sides may have different formats: a local time matches the same time in UTC,

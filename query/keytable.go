@@ -33,6 +33,8 @@ func (t *keyTable[T]) at(id int32) *T { return &t.slots.at(id).item }
 
 func (t *keyTable[T]) hash(key []byte) uint32 { return uint32(maphash.Bytes(t.seed, key)) }
 
+func (t *keyTable[T]) hashOf(id int32) uint32 { return t.slots.at(id).hash }
+
 func (t *keyTable[T]) bucket(hash uint32) *int32 {
 	n := uint32(t.buckets.len)
 	mask := uint32(1)<<bits.Len32(n) - 1

@@ -1,5 +1,7 @@
 package query
 
+import "math"
+
 // measureOp is what a measure computes.
 type measureOp uint8
 
@@ -9,10 +11,20 @@ const (
 	measureAvg
 	measureMin
 	measureMax
+	measureCountDistinct
+	measureArgMin
+	measureArgMax
+	measureQuantile
 )
 
 var measureNames = map[string]measureOp{
 	"count": measureCount, "sum": measureSum, "avg": measureAvg, "min": measureMin, "max": measureMax,
+}
+
+// callNames are the measures that only SQL has.
+var callNames = map[string]measureOp{
+	"count_distinct": measureCountDistinct, "arg_min": measureArgMin, "arg_max": measureArgMax,
+	"approx_quantile": measureQuantile,
 }
 
 // ranks reports whether op keeps one of the values.
@@ -26,25 +38,36 @@ type measure struct {
 	name  string
 	label []byte // `"name":`
 
-	fromSQL bool
+	fromSQL  bool
+	rank     int     // of arg_min and arg_max: the place of the value to rank by
+	fraction float64 // of approx_quantile
 }
 
 // newCallMeasure compiles an aggregate of a Select. places are the slots of its arguments.
 func newCallMeasure(call *AggregateCall, places []int) measure {
 	op, known := measureNames[call.Name]
 	if !known {
+		op, known = callNames[call.Name]
+	}
+	if !known {
 		panic("bug: no aggregate is called " + call.Name)
 	}
-	m := measure{op: op, place: -1, name: call.Text, fromSQL: true}
+	m := measure{op: op, place: -1, name: call.Text, fromSQL: true, fraction: call.Fraction}
 	if len(places) > 0 {
-		m.place = places[0]
+		m.place, m.rank = places[0], places[len(places)-1]
 	}
 	return m
 }
 
 // accepts reports whether the measure can use v, its first argument, which is not null.
 func (m *measure) accepts(v *Value) bool {
-	return (m.op != measureSum && m.op != measureAvg) || v.summable()
+	switch m.op {
+	case measureSum, measureAvg:
+		return v.summable()
+	case measureQuantile:
+		return v.isNumber() && !math.IsInf(v.Float(), 0)
+	}
+	return true
 }
 
 // accumulator is one measure of one group. The zero value has seen nothing.
@@ -67,33 +90,29 @@ type extreme struct {
 	arrival uint64 // of its message, if windows share the cell: of equal values, the first is shown
 }
 
-// add takes one value. It returns true if that is the best now: the caller has to keep it, in memory of best's own.
-func (a *accumulator) add(op measureOp, v Value) (better bool) {
-	switch op {
-	case measureCount:
-		if v.kind > Null {
-			a.count++
-		}
-	case measureSum, measureAvg:
-		if v.summable() {
-			a.count++
-			a.addValue(&v)
-		}
-	default:
-		return v.kind > Null && a.improves(op, v)
+// add takes a value that is summable.
+func (t *tally) add(v *Value) {
+	t.count++
+	if v.kind == Int {
+		t.addInt(v.Int())
+	} else {
+		t.addValue(v)
 	}
-	return false
 }
 
-func (a *accumulator) improves(op measureOp, v Value) bool {
-	if a.best.kind == Missing {
+// improves reports whether v, which is not null, is better than the best so far.
+func (e *extreme) improves(op measureOp, v *Value) bool {
+	if e.best.kind == Missing {
 		return true
 	}
-	order := v.Order(a.best)
-	if a.best.kind == String && (v.kind == Duration || v.kind == Time) { // versions without tags stored these as text
-		if d, ok := parseDuration(a.best.text); ok {
+	if v.kind == Int && e.best.kind == Int {
+		return v.bits != e.best.bits && (v.Int() < e.best.Int()) == (op == measureMin)
+	}
+	order := v.Order(e.best)
+	if e.best.kind == String && (v.kind == Duration || v.kind == Time) { // versions without tags stored these as text
+		if d, ok := parseDuration(e.best.text); ok {
 			order = v.Order(d)
-		} else if t, ok := parseTime(a.best.text); ok {
+		} else if t, ok := parseTime(e.best.text); ok {
 			order = v.Order(t)
 		}
 	}
@@ -110,10 +129,10 @@ func (a *accumulator) merge(op measureOp, b *accumulator) {
 		a.count += b.count
 	case b.best.kind == Missing:
 	case b.arrival < a.arrival:
-		if !b.improves(op, a.best) {
+		if !b.improves(op, &a.best) {
 			a.extreme = b.extreme
 		}
-	case a.improves(op, b.best):
+	case a.improves(op, &b.best):
 		a.extreme = b.extreme
 	}
 }

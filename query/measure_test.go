@@ -13,6 +13,20 @@ import (
 	"ayder/test/testkit"
 )
 
+// add is the plain form of aggregation.accumulate. It returns true if v is the best now, which the caller has to keep.
+func (a *accumulator) add(op measureOp, v Value) (better bool) {
+	switch {
+	case v.kind <= Null:
+	case op == measureCount:
+		a.count++
+	case op.ranks():
+		return a.improves(op, &v)
+	case v.summable():
+		a.tally.add(&v)
+	}
+	return false
+}
+
 // measured is a measure of values, as JSON.
 func measured(op measureOp, values ...Value) string {
 	var a accumulator

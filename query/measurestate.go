@@ -47,13 +47,41 @@ func (t *tally) savedBytes() int {
 }
 
 // savedBytes is the size of the state of min or max with its arrival, at most.
-func (e *extreme) savedBytes() int {
-	n := uvarintBytes(e.arrival)
-	if text := len(e.best.text); text > 0 {
-		return n + 1 + uvarintBytes(uint64(text+2)) + text + 2 // it may be tagged
+func (e *extreme) savedBytes() int { return uvarintBytes(e.arrival) + e.best.savedBytes() }
+
+// savedBytes is what appendValue makes of a value that is as it is stored, at most.
+func (v *Value) savedBytes() int {
+	if v.kind >= Int && v.kind <= Float {
+		return 1 + 8
+	}
+	if text := len(v.text); text > 0 {
+		return 1 + uvarintBytes(uint64(text+2)) + text + 2 // it may be tagged
 	}
 	var buf [64]byte
-	return n + len(appendValue(buf[:0], e.best))
+	return len(appendValue(buf[:0], *v))
+}
+
+// asStored is v as it will be after a restart, so that it takes the same memory then. The digits of a Decimal replace
+// those in buf.
+func (v Value) asStored(buf *[]byte) Value {
+	if v.kind == Decimal {
+		*buf = v.appendDigits((*buf)[:0])
+		v.text, v.places = *buf, 0
+	}
+	return v
+}
+
+// copiedInto is v in memory of its own. own is the text of a value that it replaces, which is used again if both are
+// short.
+func (v Value) copiedInto(own []byte) Value {
+	switch {
+	case v.text == nil:
+	case len(v.text) > ownTextMax || cap(own) > ownTextMax: // other measures may have a long one, too
+		v.text = append([]byte(nil), v.text...)
+	default:
+		v.text = append(own[:0], v.text...)
+	}
+	return v
 }
 
 // secondsBit is above every fraction.

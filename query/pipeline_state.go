@@ -88,6 +88,10 @@ func (a *aggregation) appendCell(b []byte, c int32) []byte {
 	b = binary.AppendUvarint(binary.AppendVarint(b, at.first), uint64(at.last-at.first))
 	var sum accumulator
 	for i := range a.q.measures {
+		if col := a.cells.columns[i].collector; col != nil {
+			b = col.appendState(b, c)
+			continue
+		}
 		op := a.q.measures[i].op
 		a.cells.load(c, i, &sum)
 		b = sum.appendState(b, op)
@@ -158,7 +162,12 @@ func (o *queryOperator) readCell(r *codec.Reader, id int32) {
 		return
 	}
 	c := a.newCell(id, first, last)
+	a.lastRestored = c
 	for i := range o.q.measures {
+		if col := a.cells.columns[i].collector; col != nil {
+			col.restore(r, &o.scan, c)
+			continue
+		}
 		var sum accumulator
 		op := o.q.measures[i].op
 		sum.restore(r, &o.scan, op)
@@ -188,14 +197,19 @@ func (a *aggregation) canHave(id int32, first, last int64) bool {
 func (o *queryOperator) Save() func([]byte, int) ([]byte, bool) {
 	a, begun := o.groups, false
 	place, c := int32(0), none // the next cell; none: the first of the group in that place
+	var members unsavedMembers // of the cell before
 	return func(b []byte, bytes int) ([]byte, bool) {
 		from := len(b)
 		if !begun {
 			b, begun = o.appendHead(b), true
 		}
-		for a != nil && place < a.closing.len {
+		for a != nil && (place < a.closing.len || len(members) > 0) {
 			if len(b)-from >= max(bytes, 1) {
 				return b, false
+			}
+			if len(members) > 0 {
+				b = members.appendNext(b)
+				continue
 			}
 			g := a.groups.at(*a.closing.at(place))
 			if c == none {
@@ -204,7 +218,7 @@ func (o *queryOperator) Save() func([]byte, int) ([]byte, bool) {
 			} else {
 				b = append(b, 0)
 			}
-			b = a.appendCell(b, c)
+			b, members = a.appendCell(b, c), a.cells.membersOf(c)
 			if c = a.cells.after(g.root, c); c == none {
 				place++
 			}
@@ -227,20 +241,30 @@ func (o *queryOperator) appendHead(b []byte) []byte {
 // Load implements Operator.
 func (o *queryOperator) Load(piece []byte) (last bool, err error) {
 	r := codec.NewReader(piece)
-	if o.unloaded == 0 {
+	if !o.isLoading() {
 		o.Upgrade()
 		o.readHead(&r)
 	}
-	for ; o.unloaded > 0 && r.Len() > 0; o.unloaded-- {
+	for o.isLoading() && r.Len() > 0 {
+		if sets := o.groups.cells.unloadedSets(); sets != nil {
+			sets.restoreMember(&r, &o.scan, o.groups.lastRestored)
+			continue
+		}
 		if length := r.Uvarint(); length > 0 {
 			o.loading = o.readGroup(&r, length-1)
 		}
 		o.readCell(&r, o.loading)
+		o.unloaded--
 	}
 	if !r.Done() {
 		return false, errState
 	}
-	return o.unloaded == 0, nil
+	return !o.isLoading(), nil
+}
+
+// isLoading reports whether Load has yet to be given cells, or members of the last one.
+func (o *queryOperator) isLoading() bool {
+	return o.unloaded > 0 || (o.groups != nil && o.groups.cells.unloadedSets() != nil)
 }
 
 func (o *queryOperator) readHead(r *codec.Reader) {
@@ -265,5 +289,5 @@ func (o *queryOperator) StateBytes() int {
 	}
 	n += varintBytes(a.horizon) + uvarintBytes(a.arrivals) + uvarintBytes(uint64(a.cells.count))
 	n += a.keys.used + a.keys.used/127 // a long key's length takes more than the byte that each cell has for it
-	return n + int(a.cells.count)*(1+a.cells.emptySavedBytes()) + a.cells.savedBytes
+	return n + int(a.cells.count)*(1+a.cells.emptySavedBytes()) + a.cells.savedBytes + a.cells.collected().saved
 }

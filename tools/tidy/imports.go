@@ -218,6 +218,7 @@ var modules = map[string][]string{
 	"github.com/chromedp/chromedp":     {},       // drives the browser that the console is tested in, in test files
 	"github.com/chromedp/cdproto":      {},       // what chromedp has no action for, in the same test files
 	"github.com/cloudevents/sdk-go/v2": {},       // what reads and writes events in test files
+	"github.com/DataDog/sketches-go":   {"query"},
 	"github.com/twmb/avro":             {"query/schema"},
 	"github.com/bufbuild/protocompile": {"query/schema"},
 	"google.golang.org/protobuf":       {"query/schema"},
