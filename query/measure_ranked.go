@@ -28,7 +28,8 @@ type rankedValue struct {
 func (s *rankedValues) grow() { s.cells.push(rankedValue{}) }
 
 func (s *rankedValues) add(c int32, m *measure, values []Value, arrival uint64) {
-	shown, rank, at := &values[m.place], &values[m.rank], s.cells.at(c)
+	shown, rank := &values[m.place], &values[m.rank]
+	at := s.cells.at(c)
 	if shown.kind <= Null || rank.kind <= Null || (at.rank.kind != Missing && s.compare(rank, &at.rank) <= 0) {
 		return
 	}

@@ -37,11 +37,12 @@ func TestResultsKeepTheirTypes(t *testing.T) {
 		for _, v := range numbersOf(c.numbers) {
 			a.add([]Value{v}, 0)
 		}
-		v, fits := a.result([]int32{0}, 0)
+		cells := []int32{0}
+		v, fits := a.result(cells, 0)
 		if got := string(v.AppendJSON(nil)); got != c.want || v.kind != c.kind || !fits {
 			t.Errorf("%s(%s) is %s of kind %d, want %s of kind %d", c.name, c.numbers, got, v.kind, c.want, c.kind)
 		}
-		if n := testing.AllocsPerRun(10, func() { a.result([]int32{0}, 0) }); n > 0 && len(c.want) < 20 {
+		if n := testing.AllocsPerRun(10, func() { a.result(cells, 0) }); n > 0 && len(c.want) < 20 {
 			t.Errorf("%s(%s) allocates %v times", c.name, c.numbers, n)
 		}
 	}
