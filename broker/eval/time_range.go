@@ -15,6 +15,10 @@ import (
 // a partition has evidently moved on: at seekEndRun messages in a row that are past the range by the allowed lateness,
 // both by their timestamps and by when they were stored. So a clock that is ahead cannot end a range, nor can a few
 // wrong times in an import.
+//
+// That misses a message which was stored even later, so an exact range has no such end. The rest of the partition is
+// passed over by its timestamps, without copying or decoding a message. A partition's Stamps cannot spare that: they
+// know only what this process has appended.
 type timeRange struct{ fromMs, toMs uint64 }
 
 var allTimes = timeRange{0, math.MaxUint64}
@@ -40,17 +44,22 @@ func (in *Input) SeekTimes(e *engine.Engine, r Reader, proceed func() error) (er
 	times := in.times()
 	for i := 0; i < len(in.extents) && times != allTimes && err == nil; i++ {
 		at := &in.extents[i]
+		if in.isExact() && times.toMs <= times.fromMs {
+			at.end = at.next
+		}
 		if times.fromMs > 0 {
 			err = s.skipTo(at, timeRange{times.fromMs, allTimes.toMs})
 			at.first = at.next
 		}
-		if err == nil && times.toMs <= math.MaxInt64 {
+		if err == nil && times.toMs <= math.MaxInt64 && !in.isExact() {
 			at.end, at.unsought = at.next, at.end-at.next
 			err = s.seekEnd(at)
 		}
 	}
 	return err
 }
+
+func (in *Input) isExact() bool { return in.source.ExactRange && in.source.AllowedLatenessMs == nil }
 
 func (in *Input) latenessMs() uint64 {
 	if ms := in.source.AllowedLatenessMs; ms != nil {
