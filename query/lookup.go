@@ -60,7 +60,8 @@ func newLookupTable(encode func(b []byte, m *Message) ([]byte, error), meaning s
 // Clear empties the table, and gives its memory back.
 func (t *LookupTable) Clear() {
 	*t = LookupTable{
-		encode: t.encode, meaning: t.meaning, entries: newKeyTable[lookupEntry](), deleted: emptyLookupList,
+		encode: t.encode, meaning: t.meaning, columns: t.columns,
+		entries: newKeyTable[lookupEntry](), deleted: emptyLookupList,
 	}
 }
 
@@ -69,9 +70,9 @@ func (t *LookupTable) Adopt(old *LookupTable) bool {
 	if t.meaning != old.meaning {
 		return false
 	}
-	encode := t.encode
+	encode, columns := t.encode, t.columns
 	*t = *old
-	t.encode = encode
+	t.encode, t.columns = encode, columns
 	old.Clear()
 	return true
 }
