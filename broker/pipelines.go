@@ -12,6 +12,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/auth"
+	"ayder/query"
 	"ayder/raftlog"
 )
 
@@ -23,7 +24,8 @@ func (c *Call) CreatePipeline(name string, d eval.Definition) (id uint32, create
 		spec.Inputs, err = c.pipelineInputs(plan)
 	}
 	if err == nil {
-		err = cmp.Or(c.checkOutputs(plan), c.checkPipeline(name, c.broker.Engine().Pipeline([]byte(name))))
+		err = cmp.Or(c.checkLookups(plan), c.checkOutputs(plan),
+			c.checkPipeline(name, c.broker.Engine().Pipeline([]byte(name))))
 	}
 	if err != nil {
 		return 0, false, err
@@ -118,7 +120,7 @@ func (c *Call) checkAllCanRun(plan *eval.Plan) error {
 	if option := plan.JournalOption(); option != "" && !o.allSupport(raftlog.FeatureJournals) {
 		return problem.NotUpgraded.With(upgrade, option)
 	}
-	for _, s := range plan.Sources() {
+	for _, s := range plan.Reads() {
 		if d := s.Decode; d != nil && d.SchemaText != "" {
 			if err := c.requireReaders(&engine.Schema{Type: d.Type, Text: d.SchemaText}); err != nil {
 				return err
@@ -142,6 +144,15 @@ func (c *Call) pipelineInputs(plan *eval.Plan) (found []engine.PipelineInput, _ 
 		found = append(found, in.ForPipeline())
 	}
 	return found, nil
+}
+
+// checkLookups refuses tables that the token may not read, that are missing, or that are not compacted.
+func (c *Call) checkLookups(plan *eval.Plan) error {
+	inputs, err := c.findInputs(plan.Lookups())
+	for i := 0; i < len(inputs) && err == nil; i++ {
+		err = plan.CheckLookup(i, &inputs[i])
+	}
+	return err
 }
 
 // awaitPipelines returns a *Wait while a change to the list of pipelines is in flight.
@@ -224,7 +235,7 @@ func (r *Request) canAccessPipeline(p *engine.Pipeline) bool {
 			return false
 		}
 	}
-	return true
+	return !slices.ContainsFunc(plan.Lookups(), func(s *query.Source) bool { return !inputs.CanAccess(s.Topic) })
 }
 
 // Pipelines are those whose topics the token can access, by name. They lack the lists of partitions and topics, which

@@ -61,7 +61,7 @@ func (c *Call) ReplacePipeline(name string, d eval.Definition, discard bool) (*e
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(c.checkSources(plan), c.checkOutputs(plan)); err != nil {
+	if err := cmp.Or(c.checkSources(plan), c.checkLookups(plan), c.checkOutputs(plan)); err != nil {
 		return nil, err
 	}
 	for {

@@ -16,7 +16,7 @@ import (
 // checkOutputs refuses outputs that the token may not use, or that do not suit the plan.
 func (c *Call) checkOutputs(plan *eval.Plan) error {
 	for i, name := range plan.Outputs() {
-		if slices.ContainsFunc(plan.Sources(), func(s *query.Source) bool { return s.Topic == name && name != "" }) {
+		if slices.ContainsFunc(plan.Reads(), func(s *query.Source) bool { return s.Topic == name && name != "" }) {
 			return problem.BadQuery.With("%s is %q, which is also an input of the pipeline", outputMembers[i], name)
 		}
 		if err := c.checkOutput(name); err != nil {
@@ -28,7 +28,12 @@ func (c *Call) checkOutputs(plan *eval.Plan) error {
 	case plan.DeadLetterTopic == plan.Into:
 		return problem.BadQuery.With("dead_letter_topic must differ from into")
 	case into != nil && into.Compacted() && plan.Keyless():
-		return problem.KeyRequired.With("topic %q is compacted, and without group_by the rows have no key", plan.Into)
+		grouping := "group_by"
+		if plan.SQL != "" {
+			grouping = "a column named _key, or a column in GROUP BY,"
+		}
+		return problem.KeyRequired.With("topic %q is compacted, and without %s the rows have no key",
+			plan.Into, grouping)
 	case dead != nil && dead.MayHaveHoles():
 		return problem.CompactionConflict.With("topic %q cannot take dead letters: it is or was compacted", dead.Name())
 	}

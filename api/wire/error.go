@@ -114,6 +114,8 @@ func From(err error) *Error {
 		e.Fields = fmt.Sprintf(`,"current":%d`, *p.CAS)
 	case p.Position != nil:
 		e.Fields = `,"position":` + string(jsonscan.AppendString(nil, []byte(*p.Position)))
+	case p.Place != nil:
+		e.Fields = fmt.Sprintf(`,"line":%d,"column":%d`, p.Place.Line, p.Place.Column)
 	case p.Resets != nil:
 		e.Fields = string(AppendResets(nil, p.Resets))
 	case p.Acked > 0:

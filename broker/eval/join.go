@@ -36,13 +36,9 @@ func (q joinEvaluation) answer(t *Task, w *Worker) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	scans := [2]*scan{t.scan(0, w), t.scan(1, w)}
-	for _, s := range scans {
-		n := max(1, s.unread())
-		s.pageBytes = min(max(patternPageBytesMin, t.env.stateBytesMax()/4/n), patternPageBytesMax)
-		if err := t.reserve(s.Input, n*(patternMergeBytes+s.pageBytes)); err != nil {
-			return nil, err
-		}
+	scans, err := t.joinScans(w)
+	if err != nil {
+		return nil, err
 	}
 	found, err := compiled.Run(t.limits(), scans[0].byTime(compiled.Clock(0)), scans[1].byTime(compiled.Clock(1)))
 	for _, s := range scans {
@@ -63,6 +59,19 @@ func (q joinEvaluation) answer(t *Task, w *Worker) ([]byte, error) {
 		b = strconv.AppendQuote(append(b, `,"resume":`...), found.Resume)
 	}
 	return b, nil
+}
+
+// joinScans makes the scans of both sides, and reserves the memory to merge their partitions.
+func (t *Task) joinScans(w *Worker) ([]*scan, error) {
+	scans := []*scan{t.scan(0, w), t.scan(1, w)}
+	for _, s := range scans {
+		n := max(1, s.unread())
+		s.pageBytes = min(max(patternPageBytesMin, t.env.stateBytesMax()/4/n), patternPageBytesMax)
+		if err := t.reserve(s.Input, n*(patternMergeBytes+s.pageBytes)); err != nil {
+			return nil, err
+		}
+	}
+	return scans, nil
 }
 
 // appendPlaces appends an offset for each side, or an object of offsets for a side of all partitions.

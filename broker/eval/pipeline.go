@@ -71,6 +71,7 @@ type definition struct {
 	times     query.TimeOptions
 	remembers bool
 	headers   bool // its filter reads them
+	sql       bool
 }
 
 // Failure is why a pipeline cannot go on, whoever runs it.
@@ -176,10 +177,15 @@ func (r *Executor) compile(revision uint32, text []byte) (d definition, _ error)
 		return d, failPipe("it no longer compiles: %v", err)
 	}
 	query.LimitOpen(d.op, max(r.env.Memory.Share(query.OpenBytesMax), pipeOpenBytesMin))
-	if p.query != nil {
+	switch {
+	case p.statement != nil:
+		d.times, d.sql = p.statement.Select.TimeOptions, true
+	case p.query != nil:
 		d.times, d.headers = p.query.TimeOptions(), p.query.Filter.ReadsHeaders()
-	} else {
+	default:
 		d.times = p.join.TimeOptions()
+	}
+	if len(p.Sources()) > 1 {
 		d.paced, _ = d.op.(query.Paced)
 	}
 	d.windows = query.AsWindowed(d.op)
@@ -213,7 +219,7 @@ func (r *Executor) follow() error {
 	}
 	spec := r.pipe.Spec()
 	// A pipeline without state stays with the old steps while it can, so that it does not prevent a downgrade.
-	if !r.journaled && (spec.IsExtended() || ((r.remembers || r.Skip != nil) && r.env.Journals())) {
+	if !r.journaled && (spec.IsExtended() || r.sql || ((r.remembers || r.Skip != nil) && r.env.Journals())) {
 		r.op.Upgrade()
 		r.journaled = true
 	}
@@ -319,6 +325,7 @@ type Counts struct {
 	query.Counts
 	FirstSkipped [engine.PipelineInputsMax]query.Skip
 	Unusable     [engine.PipelineInputsMax]map[string]int
+	Warnings     []string // of a SQL pipeline
 }
 
 // Report is what an executor knows beyond its steps.
@@ -342,6 +349,9 @@ func (r *Executor) Report() (Report, bool) {
 	}
 	if c, ok := r.op.(query.Counted); ok {
 		report.Counts.FirstSkipped, report.Counts.Unusable = c.FirstSkipped(), c.Unusable()
+	}
+	if w, ok := r.op.(query.Warner); ok {
+		report.Counts.Warnings = w.Warnings()
 	}
 	return report, true
 }

@@ -303,6 +303,7 @@ type timeWait struct {
 	kind  waitKind
 	input string
 	ms    int64
+	sql   bool // the pipeline is written in SQL
 }
 
 type waitKind uint8
@@ -316,7 +317,7 @@ const (
 )
 
 func (r *Executor) describeWait(s *pipeSource, needMs int64, blocks, timeMoves bool) timeWait {
-	w := timeWait{waitMessage, r.inputName(s), needMs}
+	w := timeWait{waitMessage, r.inputName(s), needMs, r.sql}
 	if timeMoves {
 		w.kind = waitTime
 	} else if blocks {
@@ -335,7 +336,10 @@ func (r *Executor) inputName(s *pipeSource) string {
 // String is empty if it waits only for more messages.
 func (w timeWait) String() string {
 	at := time.UnixMilli(w.ms).UTC().Format("2006-01-02T15:04:05.000Z")
-	const advice = "set window.idle_timeout_ms to go on without one"
+	advice := "set window.idle_timeout_ms to go on without one"
+	if w.sql {
+		advice = "give the pipeline WITH (idle_timeout = INTERVAL '1 minute') to go on without one"
+	}
 	switch w.kind {
 	case waitPartitions:
 		return fmt.Sprintf("partitions of %q that are behind", w.input)

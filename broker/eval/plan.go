@@ -18,6 +18,9 @@ type Definition struct {
 	Query         json.RawMessage `json:"query,omitempty"`
 	Join          json.RawMessage `json:"join,omitempty"`
 
+	SQL    string            `json:"sql,omitempty"` // a CREATE PIPELINE that agrees with the other members, or a SELECT
+	Params []json.RawMessage `json:"params,omitempty"`
+
 	DeadLetterTopic string `json:"dead_letter_topic,omitempty"`
 }
 
@@ -29,11 +32,18 @@ func (d *Definition) Outputs() []string {
 	return []string{d.Into, d.DeadLetterTopic}
 }
 
+// IsSQL reports whether the text of a pipeline has a statement.
+func IsSQL(text []byte) bool {
+	var d Definition
+	return json.Unmarshal(text, &d) == nil && d.SQL != ""
+}
+
 // Plan is a definition that was parsed.
 type Plan struct {
 	Definition
-	query *query.QueryRequest // one of these two
-	join  *query.JoinRequest
+	query     *query.QueryRequest // one of these three
+	join      *query.JoinRequest
+	statement *Statement
 }
 
 // NewPlan checks a definition by compiling it, which may take long.
@@ -64,11 +74,14 @@ func ReadPlan(text []byte) (*Plan, error) {
 	return p, p.parse()
 }
 
-// parse reads the query or join.
+// parse reads the query, join or statement.
 func (p *Plan) parse() (err error) {
-	if p.Query != nil {
+	switch {
+	case p.SQL != "":
+		p.statement, err = parsePipeline(&p.Definition)
+	case p.Query != nil:
 		p.query, err = query.ParseQuery(p.Query)
-	} else {
+	default:
 		p.join, err = query.ParseJoin(p.Join)
 	}
 	return queryError(err)
@@ -82,19 +95,47 @@ func Sides(sources int) []string {
 	return []string{"left", "right"}
 }
 
-// Sources are what the pipeline reads.
-func (p *Plan) Sources() []*query.Source {
-	if p.query != nil {
+// Reads are the pipeline's Sources, and then its Lookups.
+func (p *Plan) Reads() []*query.Source {
+	switch {
+	case p.statement != nil:
+		return p.statement.Sources()
+	case p.query != nil:
 		return []*query.Source{&p.query.Source}
 	}
 	return []*query.Source{&p.join.Left, &p.join.Right}
 }
 
+// Sources are the pipeline's inputs, whose messages make rows.
+func (p *Plan) Sources() []*query.Source {
+	all := p.Reads()
+	return all[:len(all)-len(p.Lookups())]
+}
+
+// Lookups are the topics of JOIN TABLE.
+func (p *Plan) Lookups() []*query.Source {
+	if p.statement == nil {
+		return nil
+	}
+	return p.Reads()[len(p.statement.Select.From):]
+}
+
+// CheckLookup refuses the i-th of Lookups if it is not compacted.
+func (p *Plan) CheckLookup(i int, in *Input) error { return p.statement.checkLookup(i, in) }
+
 // Remembers reports whether the pipeline's state holds parts of messages: a join's rows, or the groups of windows.
-func (p *Plan) Remembers() bool { return p.join != nil || p.query.Window != nil }
+func (p *Plan) Remembers() bool {
+	if s := p.statement; s != nil {
+		return s.Select.Join != nil || s.Select.Window != nil
+	}
+	return p.join != nil || p.query.Window != nil
+}
 
 // Keyless reports whether no row can have a key.
 func (p *Plan) Keyless() bool {
+	if p.statement != nil {
+		return !p.statement.hasKeys()
+	}
 	return p.query != nil && len(p.query.Aggregate.Measures) > 0 && len(p.query.Aggregate.GroupBy) == 0
 }
 
@@ -104,6 +145,9 @@ func (p *Plan) IgnoresCase() bool { return p.query != nil && p.query.Filter.Igno
 // NewOption names an option of the plan that was introduced in the same version as pieces, or returns "". An older
 // leader could not run such a pipeline.
 func (p *Plan) NewOption() string {
+	if p.statement != nil { // all of SQL is newer still
+		return ""
+	}
 	if p.query != nil && p.query.Filter.ReadsParts() {
 		return "a condition on a part or a header"
 	}
@@ -131,6 +175,9 @@ var journalOptions = []string{
 // JournalOption names an option of the plan that was introduced in the same version as journals, or returns "". It goes
 // by the text, because an older leader refuses a member that it does not know, even a null.
 func (p *Plan) JournalOption() string {
+	if p.statement != nil {
+		return "SQL"
+	}
 	if p.DeadLetterTopic != "" {
 		return "dead_letter_topic"
 	}
@@ -200,6 +247,14 @@ func (p *Plan) CanKeep(env *Env, old *Plan) error {
 
 // operator makes what runs it.
 func (p *Plan) operator(lookup schema.Lookup) (query.Operator, error) {
+	if s := p.statement; s != nil {
+		program, err := s.program(lookup)
+		if err != nil {
+			return nil, err
+		}
+		op, err := program.Operator(program.NewTables())
+		return op, s.located(err)
+	}
 	var formats [2]query.Format
 	for i, s := range p.Sources() {
 		f, err := schema.Compile(s.Decode, lookup)

@@ -20,11 +20,15 @@ type Error struct {
 	CAS      *uint64  // the key's current version, 0 if there is no such key
 	Position *string  // where the writer is
 	Resets   []Reset  // where the reader must go on
+	Place    *Place   // in a SQL statement
 	Acked    int      // voters that have a write which is committed but not everywhere
 }
 
 // Offsets is the range of a partition.
 type Offsets struct{ Earliest, Next uint64 }
+
+// Place is a character of a text. Both numbers count from 1.
+type Place struct{ Line, Column int }
 
 // Error implements error.
 func (e *Error) Error() string { return e.Code + ": " + e.Message }
@@ -60,6 +64,13 @@ func (e *Error) WithCAS(cas uint64) *Error {
 func (e *Error) WithPosition(position string) *Error {
 	c := *e
 	c.Position = &position
+	return &c
+}
+
+// WithPlace returns e with the place of the mistake.
+func (e *Error) WithPlace(line, column int) *Error {
+	c := *e
+	c.Place = &Place{line, column}
 	return &c
 }
 

@@ -63,7 +63,7 @@ var arrows = map[string][]string{
 		"link/edges",
 		"internal/auth", "api/internal/console", "internal/metrics", "internal/record", "internal/timing",
 		"internal/budget", "api/proxy", "api/routing", "httpparse", "internal/health", "internal/units",
-		"internal/slow", "internal/warn",
+		"internal/slow", "internal/warn", "internal/audit", "internal/textfile", "internal/typo", "query/sql",
 	},
 	"api/coding": {"broker", "httpparse"},
 	"api/page": {
@@ -115,7 +115,8 @@ var arrows = map[string][]string{
 	},
 	"broker/eval": {
 		"broker/problem", "engine", "netpoll", "internal/budget", "internal/headerjson", "internal/codec",
-		"internal/jsonscan", "internal/metrics", "internal/record", "query", "query/schema",
+		"internal/jsonscan", "internal/metrics", "internal/record", "internal/rowtext", "query", "query/schema",
+		"query/sql",
 	},
 	"query": {
 		"internal/codec", "internal/jsonscan", "internal/strictjson", "internal/textfile", "internal/typo",
@@ -205,7 +206,7 @@ var modules = map[string][]string{
 
 	"github.com/minio/minio-go/v7": {"backup/objstore"},
 	"golang.org/x/crypto":          {"backup/archive"},
-	"golang.org/x/text":            {"internal/fileformat"},
+	"golang.org/x/text":            {"internal/fileformat", "cmd/ayder/cli"},
 	"golang.org/x/sync":            {"backup/archive"},
 	"golang.org/x/sys": {
 		"internal/jsonscan", // asks for the processor's features
