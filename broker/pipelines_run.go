@@ -262,6 +262,9 @@ func (p *pipeline) onError(err error) {
 		}
 		p.restart.WantedBytes, p.startAfter = shortage.Bytes, p.loop.net.Now()+int64(reconcileEvery/2)
 		p.wait(shortage.Error())
+	case errors.As(err, new(*eval.MissingTable)):
+		p.startAfter = p.loop.net.Now() + int64(reconcileEvery/2) // and not with each new message
+		p.wait(err.Error())
 	case errors.Is(err, eval.ErrPaused):
 		p.dropExecutor()
 		p.state, p.reason = statePaused, ""

@@ -203,7 +203,8 @@ func (t *LookupTable) Settle() {
 	}
 	dense := newLookupTable(t.encode, t.meaning)
 	t.each(func(e *lookupEntry) { dense.put(*e, t.key(e), t.row(e)) })
-	t.arena, t.entries, t.partitions = dense.arena, dense.entries, dense.partitions
+	t.arena, t.entries = dense.arena, dense.entries
+	t.partitions = dense.partitions
 }
 
 func (t *LookupTable) key(e *lookupEntry) []byte { return t.arena.get(e.data)[:e.keyBytes] }

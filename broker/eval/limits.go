@@ -60,6 +60,7 @@ const (
 	pipeRowsBytes    = 1 << 20              // of rows, likewise
 	pipeStepRows     = 4 * pipeStepMessages // rows, likewise
 	pipeMessageRows  = 8 << 20              // bytes of rows that may come of one message
+	pipeTableBytes   = 2 * pipeStepBytes    // of tables' messages, as pages, that are read in the time of a step
 	pipePageEncoded  = 32                   // bytes of a page in a step, at most
 
 	pipeArenaKept    = 4 << 20              // memory for rows that a pipeline at work keeps

@@ -16,6 +16,7 @@ import (
 //
 // It first recovers the state (pipeline_recover.go). Each step then looks for new messages (pipeline_inputs.go), takes
 // them in order (pipeline_order.go) or lets time pass (pipeline_time.go), and notes what it did (pipeline_journal.go).
+// Before it takes any, it brings the tables of its lookups up to date (pipeline_tables.go).
 type Executor struct {
 	env  *Env
 	pipe *engine.Pipeline
@@ -35,6 +36,7 @@ type Executor struct {
 
 	inputs
 	draft
+	tableWork
 	schemas      uint32 // how many its formats may know
 	pauseUntil   int64  // no step is made before
 	resting      bool   // it has not looked for new messages, because of that or of scanAfter
@@ -68,6 +70,7 @@ type definition struct {
 	paced     query.Paced    // of a join
 	windows   query.Windowed // nil: event time does not matter
 	flusher   query.Flusher  // of a query
+	tables    []pipeTable
 	times     query.TimeOptions
 	remembers bool
 	headers   bool // its filter reads them
@@ -112,14 +115,14 @@ type Result struct {
 	More    bool         // there is more to do at once
 	RetryAt int64        // when to try again even without new messages; 0: there is no need
 	Resting bool         // new messages must wait until then too
-	Err     error        // ends the executor: a *Failure, a *MemoryShortage, ErrPaused, or something temporary
+	Err     error        // ends the executor: *Failure, *MemoryShortage, *MissingTable, ErrPaused, or a temporary one
 }
 
 // Work does the next piece of work and gives the executor back by calling done. Then the worker rests for producers,
 // less than for a query, because a pipeline must keep up with them.
 func (r *Executor) Work(w *Worker, done func(Result)) {
 	env, factor := r.env, int64(pipePauseFactor)
-	if r.recovery != nil || r.saving != nil { // no rows come meanwhile
+	if r.recovery != nil || r.saving != nil || r.loadingSince != 0 { // no rows come meanwhile
 		factor = 1
 	}
 	began, produced := netpoll.Now(), env.Produced()
@@ -138,17 +141,22 @@ func (r *Executor) work(w *Worker) (result Result) {
 	}()
 	r.reader, r.retryAt = w.readers[0], 0
 	r.resting = false
-	r.begin()
+	if r.found == nil {
+		r.begin()
+	}
 	if r.recovery != nil {
 		if err := r.recoverSome(); err != nil {
 			return Result{Err: err}
 		}
 		return Result{Letters: r.takeLetters(), More: true}
 	}
+	wasLoading := r.loadingSince != 0
 	step, err := r.next()
 	switch {
 	case err != nil:
 		return Result{Err: err}
+	case r.found != nil, wasLoading && step == nil, r.loadingSince != 0: // the scan may be long ago
+		return Result{Step: step, More: true}
 	case step == nil && r.resting:
 		return Result{RetryAt: max(r.scanAfter, r.pauseUntil), Resting: true}
 	case step == nil:
@@ -173,7 +181,7 @@ func (r *Executor) compile(revision uint32, text []byte) (d definition, _ error)
 	}
 	r.schemas = 1<<32 - 1
 	d = definition{revision: revision, text: text, remembers: p.Remembers()}
-	if d.op, err = p.operator(r.schema); err != nil {
+	if d.op, d.tables, err = p.operatorWithTables(r.schema); err != nil {
 		return d, failPipe("it no longer compiles: %v", err)
 	}
 	query.LimitOpen(d.op, max(r.env.Memory.Share(query.OpenBytesMax), pipeOpenBytesMin))
@@ -195,6 +203,7 @@ func (r *Executor) compile(revision uint32, text []byte) (d definition, _ error)
 
 // use makes d the definition that runs.
 func (r *Executor) use(d definition) {
+	keepTables(d.tables, r.tables)
 	r.definition = d
 	if d.flusher != nil {
 		d.flusher.PauseWhen(r.full)
@@ -336,6 +345,7 @@ type Report struct {
 	WatermarkMs *int64
 	WaitsFor    fmt.Stringer
 	Journaled   bool
+	Tables      []TableReport
 }
 
 // Report returns false until the state is recovered.
@@ -345,7 +355,7 @@ func (r *Executor) Report() (Report, bool) {
 	}
 	report := Report{
 		Counts: Counts{Counts: r.counts}, Lost: r.lost, MemoryBytes: r.claim.bytes, WatermarkMs: r.watermark(),
-		WaitsFor: r.waitsFor, Journaled: r.journaled,
+		WaitsFor: r.waitsFor, Journaled: r.journaled, Tables: r.reportTables(),
 	}
 	if c, ok := r.op.(query.Counted); ok {
 		report.Counts.FirstSkipped, report.Counts.Unusable = c.FirstSkipped(), c.Unusable()

@@ -13,12 +13,14 @@ const (
 	recordStep  = 1 // what a step did
 	recordSave  = 2 // the definition, and the first piece of the state
 	recordPiece = 3 // a further piece
+	recordFound = 4 // a piece of the rows that the next step has found in tables
 )
 
 // The flags of a recordStep.
 const (
 	stepPending = 1 << iota // closed windows have more rows than the step
 	stepLetters             // it has dead letters
+	stepFound               // its lookups have found rows
 )
 
 // journalAction is one thing that a step did. It shares a varint with its source or slot.
@@ -94,14 +96,20 @@ func (r *Executor) stepRecord() []byte {
 	if r.letters != nil {
 		flags |= stepLetters
 	}
+	if r.found != nil {
+		flags |= stepFound
+	}
 	r.entry.endRun()
 	b := append(make([]byte, 0, pipeSaveHeadBytes+len(r.entry.actions)), recordStep, flags)
 	b = binary.AppendUvarint(b, uint64(r.schemas))
 	b = binary.AppendUvarint(b, uint64(len(r.rows)))
-	return append(r.appendTimes(b), r.entry.actions...)
+	if b = r.appendTimes(b); r.found != nil {
+		b = r.appendFound(b)
+	}
+	return append(b, r.entry.actions...)
 }
 
-// readStepHead reads a recordStep up to its actions.
+// readStepHead reads a recordStep up to the rows that it has found.
 func (r *Executor) readStepHead(d *codec.Reader) (flags byte, rows uint64) {
 	flags = d.Uint8()
 	r.schemas = uint32(d.Uvarint())
@@ -113,6 +121,7 @@ func (r *Executor) readStepHead(d *codec.Reader) (flags byte, rows uint64) {
 // replayStep does again what a recordStep says, after its first byte.
 func (r *Executor) replayStep(d *codec.Reader, last bool) error {
 	flags, rows := r.readStepHead(d)
+	r.replayFound(d, flags)
 	r.recovery.rowsLeft = math.MaxInt64
 	if flags&stepPending != 0 {
 		r.recovery.rowsLeft = int64(rows)

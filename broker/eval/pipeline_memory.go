@@ -98,17 +98,25 @@ func (c *memoryClaim) resize(bytes int64) bool {
 }
 
 // MemoryShortage ends the executor of a pipeline that does not fit the budget. Its state is in the log.
-type MemoryShortage struct{ Bytes int64 }
+type MemoryShortage struct {
+	Bytes  int64
+	Tables bool // the pipeline has lookups
+}
 
 // Error says what it waits for.
 func (e *MemoryShortage) Error() string {
-	return fmt.Sprintf("it waits for %.1f MiB of the pipelines' memory", float64(e.Bytes)/(1<<20))
+	text := fmt.Sprintf("it waits for %.1f MiB of the pipelines' memory", float64(e.Bytes)/(1<<20))
+	if e.Tables {
+		text += ", which must also hold all rows of the tables that it joins"
+	}
+	return text
 }
 
 // memoryBytes is what counts against the budget. A plain filter has nothing that could grow, and never waits.
 func (r *Executor) memoryBytes() (n int64) {
+	n = r.tablesBytes()
 	if r.remembers {
-		n = int64(r.op.MemoryBytes())
+		n += int64(r.op.MemoryBytes())
 	}
 	for i := range r.pipe.Spec().Inputs {
 		if r.pipe.Spec().Inputs[i].Pattern != nil {
@@ -135,7 +143,7 @@ func (r *Executor) checkMemory() error {
 	if most := r.claim.budget.most(r.claim.tenant, n+growth); most >= n {
 		growth = min(growth, (most-n)/2)
 	}
-	return &MemoryShortage{n + growth}
+	return &MemoryShortage{n + growth, r.tables != nil}
 }
 
 // trimClaim returns the memory of closed windows to the budget.

@@ -24,6 +24,7 @@ type recovery struct {
 	slots    []replaySlot // of the step that is replayed
 	rowsLeft int64        // that it has written, if more were pending
 	letters  bool         // its dead letters are wanted
+	found    []byte       // of the recordFound records since the last step
 }
 
 const adviceToDiscard = `replace the pipeline with "open_windows":"discard"`
@@ -74,8 +75,17 @@ func (r *Executor) recoverNext() error {
 
 func (r *Executor) beginRecovery() error {
 	v, spec := r.recovery, r.pipe.Spec()
+	hasTables := false
+	if plan, err := ReadPlan(spec.Text); err == nil && !spec.Paused { // or it would load its state only to leave
+		for _, s := range plan.Lookups() {
+			if _, err := findTable(r.env.Engine, s.Topic); err != nil {
+				return err
+			}
+			hasTables = true
+		}
+	}
 	if want := max(int64(v.Summary.MemoryBytes), r.WantedBytes); !r.discards() && !r.claim.resize(want) {
-		return &MemoryShortage{want}
+		return &MemoryShortage{want, hasTables}
 	}
 	if err := r.followTopics(); err != nil {
 		return err
@@ -206,6 +216,9 @@ func (r *Executor) replayRecord(value []byte, offset uint64) error {
 		return r.load(d.Rest())
 	case !v.loading && kind == recordStep:
 		return r.replayStep(&d, offset == v.JournalNext-1)
+	case !v.loading && kind == recordFound:
+		v.found = append(v.found, d.Rest()...)
+		return nil
 	case !v.loading && (kind == recordSave || kind == recordPiece): // of a save that was interrupted
 		return nil
 	}

@@ -75,13 +75,18 @@ func (r *Executor) pieceBytes() int {
 	return min(pipePieceBytesMax, r.env.Memory.Share(8*pipePieceBytesMax), r.frameBytes()/4)
 }
 
-// addJournal adds what a replay needs to s: what the step did, or a piece of the state. A small state that is due goes
-// into the same step, unless a replay may have to make the step's dead letters again.
+// savesAtOnce reports whether the state is small and due, and so goes into the step that was just made. It does not if
+// a replay may have to make the step's dead letters again.
+func (r *Executor) savesAtOnce() bool {
+	return !r.pending() && r.letters == nil && r.stateBytes() <= r.pieceBytes() && r.saveDue()
+}
+
+// addJournal adds what a replay needs to s: what the step did, or a piece of the state.
 func (r *Executor) addJournal(s *Step) {
 	switch {
 	case r.saving != nil:
 		r.addPiece(s)
-	case !r.pending() && r.letters == nil && r.stateBytes() <= r.pieceBytes() && r.saveDue():
+	case r.savesAtOnce():
 		for r.saving = r.newSave(); r.saving != nil; {
 			r.addPiece(s)
 		}
@@ -89,11 +94,17 @@ func (r *Executor) addJournal(s *Step) {
 		r.addRecord(s, r.stepRecord())
 		r.unsavedSteps++
 	}
+	r.found, r.foundSent = nil, 0
 	// The next leader stamps no message earlier than this, even if its clock is behind the windows that were closed.
 	s.Journaled, s.RecordsMs = true, r.clockMs
-	s.Summary = engine.PipelineSummary{
+	s.Summary = r.summary()
+}
+
+// summary leaves out the memory of tables: a recovery reserves that much, and the next definition may have others.
+func (r *Executor) summary() engine.PipelineSummary {
+	return engine.PipelineSummary{
 		Scanned: r.counts.Scanned, Skipped: r.counts.Skipped, Late: r.counts.Late,
-		StateBytes: uint64(r.op.StateBytes()), MemoryBytes: uint64(r.memoryBytes()),
+		StateBytes: uint64(r.op.StateBytes()), MemoryBytes: uint64(r.memoryBytes() - r.tablesBytes()),
 		WatermarkMs: r.watermarks(), Revision: r.savedRevision,
 	}
 }

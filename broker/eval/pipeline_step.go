@@ -63,14 +63,19 @@ func (r *Executor) frameBytes() int {
 
 // next makes a step, or returns nil if there is nothing to do now.
 func (r *Executor) next() (*Step, error) {
-	if r.saving != nil || r.pending() {
+	if r.saving != nil || r.pending() || r.found != nil {
 		return r.finish()
 	}
 	if netpoll.Now() < r.pauseUntil {
 		r.resting = true
 		return nil, nil
 	}
-	if err := cmp.Or(r.scan(), r.follow()); err != nil {
+	if r.loadingSince == 0 {
+		if err := r.scan(); err != nil {
+			return nil, err
+		}
+	}
+	if err := r.follow(); err != nil {
 		return nil, err
 	}
 	if why := r.mustLeave(); why != nil && !(r.journaled && (r.unsavedSteps > 0 || r.mustSave)) {
@@ -80,7 +85,12 @@ func (r *Executor) next() (*Step, error) {
 	}
 	if r.journaled && r.saveDue() {
 		r.saving = r.newSave()
-	} else if err := r.read(); err != nil {
+		return r.finish()
+	}
+	if ready, err := r.loadTables(); !ready {
+		return nil, err
+	}
+	if err := r.readWithTables(); err != nil {
 		return nil, err
 	}
 	return r.finish()
@@ -90,6 +100,9 @@ func (r *Executor) next() (*Step, error) {
 func (r *Executor) mustLeave() error {
 	if r.pipe.Spec().Paused {
 		return ErrPaused
+	}
+	if err := r.checkTables(); err != nil {
+		return err
 	}
 	if !r.fits() {
 		r.op.Shrink()
@@ -127,7 +140,7 @@ func (r *Executor) canTakeMore() bool {
 		n += r.oldStateBytes / pipeStatePerStep
 	}
 	return r.entry.count < n*pipeStepMessages && r.takenBytes < n*pipeStepBytes && len(r.rows) < pipeStepRows &&
-		!r.full() && r.fits()
+		!r.full() && r.fits() && (r.tables == nil || r.foundBytes() < r.pieceBytes()/2)
 }
 
 // full reports whether the step has all the rows that it may have.
@@ -251,6 +264,9 @@ func (r *Executor) flush() error {
 
 // finish makes the step of what was done.
 func (r *Executor) finish() (s *Step, err error) {
+	if s = r.foundStep(); s != nil {
+		return s, nil
+	}
 	s = &Step{}
 	s.Pipeline, s.Number = r.pipe.ID(), r.steps
 	s.Schemas = r.schemas

@@ -314,6 +314,7 @@ const (
 	waitTime
 	waitMessage
 	waitOtherSide
+	waitTable
 )
 
 func (r *Executor) describeWait(s *pipeSource, needMs int64, blocks, timeMoves bool) timeWait {
@@ -343,6 +344,8 @@ func (w timeWait) String() string {
 	switch w.kind {
 	case waitPartitions:
 		return fmt.Sprintf("partitions of %q that are behind", w.input)
+	case waitTable:
+		return fmt.Sprintf("table %q to be loaded", w.input)
 	case waitTime:
 		return fmt.Sprintf("the time of %q to reach %s", w.input, at)
 	case waitMessage:

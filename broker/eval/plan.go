@@ -247,13 +247,9 @@ func (p *Plan) CanKeep(env *Env, old *Plan) error {
 
 // operator makes what runs it.
 func (p *Plan) operator(lookup schema.Lookup) (query.Operator, error) {
-	if s := p.statement; s != nil {
-		program, err := s.program(lookup)
-		if err != nil {
-			return nil, err
-		}
-		op, err := program.Operator(program.NewTables())
-		return op, s.located(err)
+	if p.statement != nil {
+		op, _, err := p.operatorWithTables(lookup)
+		return op, err
 	}
 	var formats [2]query.Format
 	for i, s := range p.Sources() {
