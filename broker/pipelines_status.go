@@ -29,6 +29,7 @@ type PipelineRun struct {
 	WatermarkMs *int64 // nil: it has no windows, or no time yet
 	CanSkip     bool   // one message has failed it, so it can go on without that
 	Memory      eval.MemoryUse
+	Tables      []eval.TableReport // of its lookups, while it is in memory
 
 	// When a count last grew while this node ran it, by netpoll.Now; 0: never.
 	LateAt, SkippedAt, LostAt int64
@@ -84,6 +85,7 @@ func (p *pipeline) takeReport() {
 func (p *pipelineReport) forgetExecutor() {
 	p.current = false
 	p.report.MemoryBytes, p.report.WaitsFor = 0, nil
+	p.report.Tables = nil
 }
 
 // run is cheap: it looks at no partition.
@@ -91,7 +93,7 @@ func (p *pipeline) run() PipelineRun {
 	memory := p.loop.broker.env.StateMemory
 	run := PipelineRun{
 		State: p.state, Reason: p.reason, WatermarkMs: p.report.WatermarkMs, CanSkip: p.failedBy != nil,
-		LateAt: p.lateAt, SkippedAt: p.skippedAt, LostAt: p.lostAt,
+		LateAt: p.lateAt, SkippedAt: p.skippedAt, LostAt: p.lostAt, Tables: p.report.Tables,
 		Memory: memory.UseOf(p.Spec().Creator.Tenant, p.report.MemoryBytes, p.restart.WantedBytes),
 	}
 	if p.counted {

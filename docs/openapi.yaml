@@ -1368,6 +1368,19 @@ paths:
                         description: the first 100 topics that match its pattern but cannot be its input
                         items: {type: object, required: [topic, reason], properties: {topic: {type: string}, reason: {type: string}}}
                       ignored_omitted: {type: integer, format: int64, description: ignored topics that are not listed}
+                      tables:
+                        type: array
+                        description: 'those of `JOIN TABLE`, as of its last step; only while this node has it in memory'
+                        items:
+                          type: object
+                          required: [topic, rows, memory_bytes, keyless, skipped]
+                          properties:
+                            topic: {type: string}
+                            rows: {type: integer, format: int64}
+                            memory_bytes: {type: integer, format: int64, description: "part of the pipeline's"}
+                            keyless: {type: integer, format: int64, description: 'messages that were ignored because they have no key, since the table was last loaded'}
+                            skipped: {type: integer, format: int64, description: "messages that do not decode, since then; each removes its key's row"}
+                            first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
                       positions:
                         type: array
                         description: 'all partitions of a topic; of a pattern, the 100 with the most lag, the largest first'

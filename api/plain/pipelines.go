@@ -213,6 +213,14 @@ func DescribePipeline(r *Request) (any, error) {
 		Topic  string `json:"topic"`
 		Reason string `json:"reason"`
 	}
+	type table struct {
+		Topic        string `json:"topic"`
+		Rows         int    `json:"rows"`
+		MemoryBytes  int    `json:"memory_bytes"`
+		Keyless      uint64 `json:"keyless"`
+		Skipped      uint64 `json:"skipped"`
+		FirstSkipped skip   `json:"first_skipped,omitzero"`
+	}
 	p, err := r.Pipeline(r.Path["pipeline"])
 	if err != nil {
 		return nil, err
@@ -225,6 +233,7 @@ func DescribePipeline(r *Request) (any, error) {
 		PositionsOmitted int             `json:"positions_omitted"`
 		Ignored          []ignored       `json:"ignored"`
 		IgnoredOmitted   int             `json:"ignored_omitted"`
+		Tables           []table         `json:"tables,omitempty"`
 		Spec             json.RawMessage `json:"spec"`
 		role
 	}{pipelineSummary: summarizePipeline(&p), StateBytes: p.StateBytes, Spec: p.Spec().Text, role: r.role()}
@@ -232,6 +241,9 @@ func DescribePipeline(r *Request) (any, error) {
 	sides := eval.Sides(len(p.Spec().Inputs))
 	for _, in := range r.listedInputs(&p) {
 		a.Positions = append(a.Positions, position{sides[in.Source], place{in.Topic, in.Partition}, in.Next, in.End})
+	}
+	for _, t := range p.Tables {
+		a.Tables = append(a.Tables, table{t.Topic, t.Rows, t.MemoryBytes, t.Keyless, t.Skipped, skip(t.FirstSkipped)})
 	}
 	slices.SortFunc(p.Ignored, func(a, b broker.IgnoredTopic) int { return cmp.Compare(a.Topic, b.Topic) })
 	for _, t := range p.Ignored[:min(len(p.Ignored), patternListMax)] {

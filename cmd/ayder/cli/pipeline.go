@@ -82,6 +82,7 @@ func pipelineDescribe(*pflag.FlagSet) func(*session, []string) error {
 			view{"", "revision watermark_ms memory_bytes state_bytes"},
 			view{"positions", "side topic partition offset end"},
 			view{"ignored", "topic reason"},
+			view{"tables", "topic rows memory_bytes keyless skipped"},
 			view{"", "spec"})
 	}
 }
