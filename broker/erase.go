@@ -126,11 +126,12 @@ func (b *Broker) Retained() (r Retained, err error) {
 	}
 	for _, p := range b.Engine().Pipelines() {
 		spec := p.Spec()
-		if !b.Engine().MayHaveReadDeleted(spec) {
+		plan, err := eval.ReadPlan(spec.Text)
+		joinsTables := err == nil && len(plan.Lookups()) > 0 // from which compaction deletes
+		if !joinsTables && !b.Engine().MayHaveReadDeleted(spec) {
 			continue
 		}
 		ofEarlierText := spec.Revision > 0 && b.Engine().HoldsState(p)
-		plan, err := eval.ReadPlan(spec.Text)
 		if err != nil || plan.Remembers() || ofEarlierText || b.Engine().HoldsDeleted(p) {
 			r.Pipelines = append(r.Pipelines, spec.Name)
 		}

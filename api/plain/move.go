@@ -11,10 +11,12 @@ import (
 
 	"ayder/api/wire"
 	"ayder/broker"
+	"ayder/broker/eval"
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/health"
 	"ayder/link"
+	"ayder/query"
 	"ayder/raftlog"
 )
 
@@ -165,6 +167,10 @@ func (r *Request) whatStays(t *engine.Topic, queues []*broker.QueueStatus) (all 
 		case matched:
 			say("pipeline %s reads it through a pattern: if that matches the new topic, it reads all messages again, "+
 				"and otherwise no more", spec.Name)
+		}
+		joins := func(s *query.Source) bool { return s.Topic == t.Name() }
+		if plan, err := eval.ReadPlan(spec.Text); err == nil && slices.ContainsFunc(plan.Lookups(), joins) {
+			say("pipeline %s joins it as a table: replace its statement to join the new topic", spec.Name)
 		}
 	}
 	for _, s := range r.Subjects() {
