@@ -236,7 +236,8 @@ func (t *LookupTable) find(key []byte) (row []byte, ok bool) {
 // Record begins a new recording of the rows that lookups find. The table must not change until Found has been taken.
 func (t *LookupTable) Record() {
 	t.found = nil
-	if t.recording++; t.recording == 0 {
+	t.recording++
+	if t.recording == 0 {
 		t.each(func(e *lookupEntry) { e.recordedIn = 0 })
 		t.recording = 1
 	}

@@ -16,7 +16,6 @@ import (
 	"ayder/engine"
 	"ayder/internal/health"
 	"ayder/link"
-	"ayder/query"
 	"ayder/raftlog"
 )
 
@@ -168,8 +167,7 @@ func (r *Request) whatStays(t *engine.Topic, queues []*broker.QueueStatus) (all 
 			say("pipeline %s reads it through a pattern: if that matches the new topic, it reads all messages again, "+
 				"and otherwise no more", spec.Name)
 		}
-		joins := func(s *query.Source) bool { return s.Topic == t.Name() }
-		if plan, err := eval.ReadPlan(spec.Text); err == nil && slices.ContainsFunc(plan.Lookups(), joins) {
+		if plan, err := eval.ReadPlan(spec.Text); err == nil && plan.LooksUp(t.Name()) {
 			say("pipeline %s joins it as a table: replace its statement to join the new topic", spec.Name)
 		}
 	}

@@ -103,7 +103,8 @@ func (r *Executor) stepRecord() []byte {
 	b := append(make([]byte, 0, pipeSaveHeadBytes+len(r.entry.actions)), recordStep, flags)
 	b = binary.AppendUvarint(b, uint64(r.schemas))
 	b = binary.AppendUvarint(b, uint64(len(r.rows)))
-	if b = r.appendTimes(b); r.found != nil {
+	b = r.appendTimes(b)
+	if r.found != nil {
 		b = r.appendFound(b)
 	}
 	return append(b, r.entry.actions...)

@@ -3,6 +3,7 @@ package eval
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"ayder/engine"
 	"ayder/internal/codec"
@@ -52,6 +53,11 @@ func (p *Plan) operatorWithTables(lookup schema.Lookup) (op query.Operator, tabl
 	}
 	op, err = program.Operator(empty)
 	return op, tables, p.statement.located(err)
+}
+
+// LooksUp reports whether a topic is one of the plan's tables.
+func (p *Plan) LooksUp(topic string) bool {
+	return slices.ContainsFunc(p.Lookups(), func(s *query.Source) bool { return s.Topic == topic })
 }
 
 // findTable finds the topic that a pipeline's lookup reads.
@@ -117,7 +123,8 @@ func (r *Executor) loadTables() (ready bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		if left -= page.size(); !r.fits() || (left <= 0 && !done) {
+		left -= page.size()
+		if !r.fits() || (left <= 0 && !done) {
 			if r.loadingSince == 0 {
 				r.loadingSince = netpoll.Now()
 			}
