@@ -1,6 +1,11 @@
 package sql
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+
+	"ayder/internal/typo"
+)
 
 // Error is a mistake at a place in a statement.
 type Error struct {
@@ -31,3 +36,38 @@ func ErrorAt(text string, offset int, format string, args ...any) *Error {
 }
 
 const byteOrderMark = '\uFEFF'
+
+// reporter keeps the first mistake in a statement. After one, each stage goes on with placeholders and ends soon, so
+// that only Parse has to look for it.
+type reporter struct {
+	text string
+	err  *Error
+}
+
+func (r *reporter) fail(at int, format string, args ...any) {
+	if r.err == nil {
+		r.err = ErrorAt(r.text, at, format, args...)
+	}
+}
+
+// brief is a part of a statement as an error shows it: on one line, and short.
+func brief(text string) string {
+	short := cut(text, shownBytesMax)
+	if len(short) < len(text) {
+		short += "..."
+	}
+	return strings.Join(strings.Fields(short), " ")
+}
+
+// cut shortens a text without splitting a character.
+func cut(text string, bytesMax int) string {
+	return strings.ToValidUTF8(text[:min(len(text), bytesMax)], "")
+}
+
+// suggest is the end of a message about an unknown name: the likely one, or else otherwise, which may be empty.
+func suggest(name string, known []string, otherwise string) string {
+	if hint := typo.Hint(brief(name), known, otherwise); hint != "" {
+		return ": " + hint
+	}
+	return ""
+}

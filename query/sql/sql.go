@@ -7,7 +7,9 @@
 package sql
 
 import (
+	"cmp"
 	"encoding/json"
+	"slices"
 
 	"ayder/query"
 )
@@ -40,5 +42,53 @@ type Statement struct {
 // Parse reads one statement. params are the JSON values of $1, $2 and so on, and nowMs is the value of now(). It keeps
 // nothing of params. The error is an *Error.
 func Parse(text string, params []json.RawMessage, nowMs int64) (*Statement, error) {
-	return nil, ErrorAt(text, 0, "SQL is not supported")
+	p, syntax := read(text)
+	if p.err != nil {
+		return nil, p.err
+	}
+	statement := newBinder(p, params, nowMs).statement(syntax)
+	if p.err != nil {
+		return nil, p.err
+	}
+	return statement, nil
+}
+
+// read parses a statement without binding it, in linear time. The parser has the tokens and the error.
+func read(text string) (*parser, *statementSyntax) {
+	r := &reporter{text: text}
+	p := &parser{reporter: r, tokens: lex(r)}
+	return p, p.statement()
+}
+
+// Tables lists the topics and patterns that a statement reads, in the order of query.Select.Tables. It goes by the
+// syntax alone, so it is fast. It returns nil if that has a mistake.
+func Tables(text string) (names []string) {
+	if p, s := read(text); p.err == nil && s.query != nil {
+		for _, t := range s.query.tables {
+			names = append(names, t.topic.text)
+		}
+	}
+	return names
+}
+
+// Same reports whether two statements differ at most in spacing, comments, a last semicolon and OR REPLACE. Spacing
+// counts where it is part of a column's name.
+func Same(a, b string) bool { return a == b || slices.Equal(essence(a), essence(b)) }
+
+func essence(text string) (parts []string) {
+	p, s := read(text)
+	if p.err != nil {
+		return []string{"", text}
+	}
+	for i, t := range p.tokens {
+		if t.key != ";" && (!s.replace || i < 1 || i > 2) {
+			parts = append(parts, text[t.at:t.end])
+		}
+	}
+	if s.query != nil {
+		for _, item := range s.query.items {
+			parts = append(parts, cmp.Or(item.alias.text, p.nameOf(item.expr)))
+		}
+	}
+	return parts
 }

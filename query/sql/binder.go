@@ -1,0 +1,386 @@
+package sql
+
+import (
+	"encoding/json"
+	"errors"
+	"strconv"
+	"strings"
+
+	"ayder/query"
+)
+
+// binder turns syntax into a plan. After a mistake every expression is NULL.
+type binder struct {
+	*reporter
+	nameOf     func(*node) string
+	params     []json.RawMessage
+	usedParams map[int]query.Value // of those that are used
+	nowMs      int64
+	inPipeline bool
+
+	syntax *selectSyntax
+	plan   *query.Select
+	tables []query.Table
+
+	outputs    []output
+	aliases    map[string][]int // by a name in lower case: the items that have it as their alias
+	shown      map[string]uint  // by a field's first name: the tables that the statement shows to have it, as bits
+	windowed   bool
+	groups     map[int]int // by the id of an expression: its index in Groups
+	aggregates map[string]int
+
+	facts      map[*query.Expr]facts
+	ids        map[string]int
+	total      size // of the expressions that are in the plan
+	folded     int  // bytes that folding has read and made
+	listValues int
+}
+
+// facts are what the binder knows of an expression without walking it, which would take exponential time where
+// subexpressions are shared.
+type facts struct {
+	size
+	id        int  // equal for expressions that differ only in how they are spelt
+	tables    uint // a bit for each table that it reads, outside of aggregates
+	aggregate bool // it has one
+	window    bool // it has window_start or window_end
+}
+
+// size is that of an expression with everything expanded.
+type size struct{ nodes, bytes int }
+
+func (s *size) add(other size) {
+	s.nodes += other.nodes
+	s.bytes += other.bytes
+}
+
+// perGroup reports whether the expression has a value only after grouping.
+func (f facts) perGroup() bool { return f.aggregate || f.window }
+
+func newBinder(p *parser, params []json.RawMessage, nowMs int64) *binder {
+	return &binder{
+		reporter: p.reporter, nameOf: p.nameOf, params: params, nowMs: nowMs,
+		usedParams: make(map[int]query.Value), aliases: make(map[string][]int), shown: make(map[string]uint),
+		groups: make(map[int]int), aggregates: make(map[string]int),
+		facts: make(map[*query.Expr]facts), ids: make(map[string]int),
+	}
+}
+
+func (b *binder) statement(s *statementSyntax) *Statement {
+	st := &Statement{
+		Kind: s.kind, Replace: s.replace,
+		Pipeline: s.pipeline.text, PipelineAt: s.pipeline.at, Into: s.into.text, IntoAt: s.into.at,
+	}
+	if len(b.params) > paramsMax {
+		b.fail(0, "there are more than %d parameters", paramsMax)
+	}
+	if s.query != nil {
+		b.inPipeline = s.kind == CreatePipeline
+		b.syntax, b.plan = s.query, &query.Select{Limit: -1}
+		st.Select = b.plan
+		b.query(s, st)
+	}
+	for i := 1; i <= len(b.params) && b.err == nil; i++ {
+		if _, used := b.usedParams[i]; !used {
+			b.fail(0, "the parameter $%d is given, but the statement does not use it", i)
+		}
+	}
+	return st
+}
+
+// query binds a SELECT. Each step may rely on those before it.
+func (b *binder) query(s *statementSyntax, st *Statement) {
+	var conditions conditions
+	for _, step := range []func(){
+		b.declareTables,
+		b.declareNames,
+		b.bindItems,
+		func() { conditions = b.bindConditions() },
+		func() { b.placeConditions(conditions) },
+		b.bindGroups,
+		b.bindHaving,
+		b.bindOrder,
+		b.bindLimits,
+		b.finishGrouping,
+		func() { b.pipeline(s, st) },
+		func() { b.finishTables(conditions) },
+	} {
+		if b.err == nil {
+			step()
+		}
+	}
+}
+
+// note records the facts of a new expression, whose arguments have theirs.
+func (b *binder) note(e *query.Expr) *query.Expr {
+	f := facts{
+		size:      size{1, len(e.Value.Text())},
+		aggregate: e.Op == query.OpAggregate,
+		window:    e.Op == query.OpWindowStart || e.Op == query.OpWindowEnd,
+	}
+	key := []byte(e.Op)
+	if e.IsLeaf() {
+		key = append(key, e.Canonical()...)
+	}
+	if e.Value.Kind() == query.Decimal {
+		key = append(key, e.Value.Text()...) // 1.5 and 1.50 are different texts after a cast
+	}
+	if e.Op == query.OpField || e.Op == query.OpMeta {
+		f.tables = 1 << e.Table
+	}
+	for _, arg := range e.Args {
+		of := b.facts[arg]
+		f.add(of.size)
+		f.tables |= of.tables
+		f.aggregate = f.aggregate || of.aggregate
+		f.window = f.window || of.window
+		key = strconv.AppendInt(append(key, ','), int64(of.id), 10)
+	}
+	if f.id = b.ids[string(key)]; f.id == 0 {
+		f.id = len(b.ids) + 1
+		b.ids[string(key)] = f.id
+	}
+	b.checkSize(e.At, f.size)
+	b.facts[e] = f
+	return e
+}
+
+func (b *binder) checkSize(at int, s size) {
+	const expanded = "with aliases, BETWEEN and CASE written out"
+	switch {
+	case s.nodes > query.ItemsMax:
+		b.fail(at, "the statement has more than %d operators and operands, %s", query.ItemsMax, expanded)
+	case s.bytes > constantBytesMax:
+		b.fail(at, "the statement's constants have more than %d bytes, %s", constantBytesMax, expanded)
+	}
+}
+
+// root counts and checks an expression that the plan will evaluate. Only after that may it be walked.
+func (b *binder) root(e *query.Expr) *query.Expr {
+	b.total.add(b.facts[e].size)
+	b.checkSize(e.At, b.total)
+	if b.check(e); b.err != nil {
+		return b.null(e.At)
+	}
+	return e
+}
+
+func (b *binder) check(e *query.Expr) {
+	if b.err != nil {
+		return
+	}
+	err := query.CheckExpr(e)
+	if mistake, ok := errors.AsType[*query.ExprError](err); ok {
+		b.fail(mistake.At, "%s", mistake.Message)
+	} else if err != nil {
+		b.fail(e.At, "%v", err)
+	}
+}
+
+func (b *binder) textOf(n *node) string { return b.text[n.at:n.end] }
+
+// leaf gives an expression without arguments the place of n.
+func (b *binder) leaf(n *node, e query.Expr) *query.Expr {
+	e.Text, e.At = b.textOf(n), n.at
+	return b.note(&e)
+}
+
+func (b *binder) constant(n *node, v query.Value) *query.Expr {
+	b.spend(n.at, v)
+	if b.err != nil {
+		return b.null(n.at)
+	}
+	return b.leaf(n, query.Expr{Op: query.OpConstant, Value: v})
+}
+
+// spend bounds the work on constants, also on those that folding removes from the plan.
+func (b *binder) spend(at int, v query.Value) {
+	b.folded += len(v.Text())
+	b.checkSize(at, size{bytes: b.folded})
+}
+
+func (b *binder) null(at int) *query.Expr {
+	return b.note(&query.Expr{Op: query.OpConstant, Value: query.NullValue(), Text: "NULL", At: at})
+}
+
+func isConstant(e *query.Expr) bool { return e.Op == query.OpConstant }
+
+// apply makes an operator or a function, or its value if its arguments are constants.
+func (b *binder) apply(n *node, op string, args ...*query.Expr) *query.Expr {
+	e := b.note(&query.Expr{Op: op, Args: args, Text: b.textOf(n), At: n.at})
+	if b.err != nil {
+		return b.null(n.at)
+	}
+	for _, arg := range args {
+		if !isConstant(arg) {
+			return e
+		}
+	}
+	for _, arg := range args {
+		b.spend(n.at, arg.Value)
+	}
+	if b.check(e); b.err != nil {
+		return b.null(n.at)
+	}
+	if v, ok := query.Fold(e); ok {
+		return b.constant(n, v)
+	}
+	return e
+}
+
+// expr binds an expression.
+func (b *binder) expr(n *node, s scope) *query.Expr {
+	if b.err != nil {
+		return b.null(n.at)
+	}
+	switch n.op {
+	case literalNode:
+		return b.constant(n, n.value)
+	case paramNode:
+		return b.constant(n, b.param(n))
+	case columnNode:
+		return b.column(n, s)
+	case callNode:
+		return b.call(n, s)
+	case starNode:
+		b.fail(n.at, "* can stand only by itself after SELECT, and in count(*)")
+		return b.null(n.at)
+	case "in":
+		if b.listValues += len(n.args) - 1; b.listValues > query.ListValuesMax {
+			b.fail(n.at, "the lists of IN have more than %d values", query.ListValuesMax)
+		}
+	}
+	args := b.exprs(n.args, s)
+	switch n.op {
+	case plusNode:
+		return args[0]
+	case betweenNode:
+		return b.apply(n, "and", b.apply(n, ">=", args[0], args[1]), b.apply(n, "<=", args[0], args[2]))
+	case simpleCaseNode:
+		for i := 1; i < len(args)-1; i += 2 {
+			args[i] = b.apply(n, "=", args[0], args[i])
+		}
+		return b.apply(n, "case", args[1:]...)
+	case intervalNode:
+		return b.interval(n, args[0])
+	}
+	return b.apply(n, n.op, args...)
+}
+
+func (b *binder) exprs(nodes []*node, s scope) []*query.Expr {
+	all := make([]*query.Expr, len(nodes))
+	for i, n := range nodes {
+		all[i] = b.expr(n, s)
+	}
+	return all
+}
+
+// param is the value of a parameter, which has the type that it would have as a literal.
+func (b *binder) param(n *node) query.Value {
+	i, err := strconv.Atoi(n.name)
+	if err != nil || i < 1 {
+		b.fail(n.at, "parameters are $1, $2 and so on")
+		return query.NullValue()
+	}
+	if i > len(b.params) {
+		b.fail(n.at, "there is no value for $%d: params has %d", i, len(b.params))
+		return query.NullValue()
+	}
+	v, known := b.usedParams[i]
+	if !known {
+		if v, err = scalar(b.params[i-1]); err != nil {
+			b.fail(n.at, "the value of $%d %v", i, err)
+		}
+		b.usedParams[i] = v
+	}
+	return v
+}
+
+func scalar(raw json.RawMessage) (query.Value, error) {
+	if !json.Valid(raw) {
+		return query.NullValue(), errors.New("is not JSON")
+	}
+	switch text := strings.TrimSpace(string(raw)); text[0] {
+	case 'n':
+		return query.NullValue(), nil
+	case 't', 'f':
+		return query.BoolValue(text == "true"), nil
+	case '"':
+		err := json.Unmarshal(raw, &text)
+		return textValue(text), err
+	case '[', '{':
+		return query.NullValue(), errors.New("must be a string, a number, true, false or null")
+	default:
+		v, ok := numberValue(text)
+		if !ok {
+			return v, errors.New("is a number that is too large")
+		}
+		return v, nil
+	}
+}
+
+// interval binds INTERVAL 'text' and INTERVAL amount unit.
+func (b *binder) interval(n *node, amount *query.Expr) *query.Expr {
+	switch {
+	case n.name == "" && amount.Value.Kind() == query.String:
+		return b.parseInterval(n, string(amount.Value.Text()))
+	case n.name == "" && amount.Value.Kind() == query.Null:
+		return amount
+	case n.name == "":
+		b.fail(n.at, "this interval needs a unit, as in INTERVAL %s SECONDS", brief(amount.Text))
+		return amount
+	}
+	unit := b.parseInterval(n, "1 "+n.name)
+	amount = b.apply(n, "cast", amount, b.constant(n, textValue("double")))
+	if !strings.HasPrefix(n.name, "second") && !strings.HasPrefix(n.name, "millisecond") {
+		amount = b.apply(n, "trunc", amount) // as in DuckDB: INTERVAL 1.5 HOURS is one hour
+	}
+	return b.apply(n, "*", unit, amount)
+}
+
+func (b *binder) parseInterval(n *node, text string) *query.Expr {
+	v, err := query.ParseInterval(text)
+	if err != nil {
+		b.fail(n.at, "%v", err)
+	}
+	return b.constant(n, v)
+}
+
+// value binds an expression that must be a constant. what names it in errors.
+func (b *binder) value(n *node, what string) query.Value {
+	e := b.expr(n, scope{clause: what, constant: true})
+	if !isConstant(e) {
+		b.fail(n.at, "%s must be a constant", what)
+	}
+	return e.Value
+}
+
+func (b *binder) integer(n *node, what string, most int64) int64 {
+	return b.integerOf(n, b.value(n, what), what, most)
+}
+
+func (b *binder) integerOf(n *node, v query.Value, what string, most int64) int64 {
+	if v.Kind() != query.Int || v.Int() < 0 || v.Int() > most {
+		b.fail(n.at, "%s must be a whole number from 0 to %d", what, most)
+		return 0
+	}
+	return v.Int()
+}
+
+// durationMs binds a constant interval, or the text of one.
+func (b *binder) durationMs(n *node, what string, leastMs int64) int64 {
+	v := b.value(n, what)
+	if v.Kind() == query.String {
+		v = b.parseInterval(n, string(v.Text())).Value
+	}
+	if v.Kind() != query.Duration {
+		b.fail(n.at, "%s must be an interval, such as INTERVAL '1 minute'", what)
+		return 1
+	}
+	ms, whole := v.DurationMs()
+	if !whole || ms < leastMs || ms > query.WindowMsMax {
+		b.fail(n.at, "%s must be whole milliseconds, from %d ms to 100 years", what, leastMs)
+		return 1
+	}
+	return ms
+}

@@ -1,0 +1,257 @@
+package sql
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"ayder/query"
+)
+
+// scope says what the names and functions of an expression may mean.
+type scope struct {
+	clause      string // for errors
+	constant    bool   // no column
+	tables      int    // how many of them it sees
+	aliases     int    // how many items of SELECT it sees
+	rule        aliasRule
+	perGroup    bool // aggregates, window_start and window_end are allowed
+	inAggregate bool
+}
+
+// aliasRule decides what a name means that is an alias. DuckDB mostly takes the column if the table has one. Without a
+// schema, that is known only where the statement shows it.
+type aliasRule uint8
+
+const (
+	refuseAlias aliasRule = iota // unless there is such a column, or only one of the two would be valid
+	columnFirst                  // the alias, unless there is such a column
+	groupFirst                   // the alias, unless there is such a group
+)
+
+var metaNames = []string{query.MetaTopic, query.MetaPartition, query.MetaOffset, query.MetaKey, query.MetaTime}
+
+func (b *binder) scope(clause string) scope { return scope{clause: clause, tables: len(b.tables)} }
+
+// declareNames finds the aliases, and the names that can only be fields.
+func (b *binder) declareNames() {
+	show := func(n *node) {
+		if n.op != columnNode {
+			return
+		}
+		table, steps := b.cutTable(n.steps)
+		b.shown[steps[0].name] |= 1 << max(table, 0)
+	}
+	unlessAlias := func(n *node) {
+		if name := n.bareName(); b.aliases[strings.ToLower(name)] == nil && !isWindowBound(name) {
+			show(n)
+		}
+	}
+	for i, item := range b.syntax.items {
+		item.expr.walk(unlessAlias)
+		if alias := strings.ToLower(item.alias.text); alias != "" {
+			b.aliases[alias] = append(b.aliases[alias], i)
+		}
+	}
+	for _, t := range b.syntax.tables {
+		t.on.walk(show)
+	}
+	b.syntax.where.walk(unlessAlias)
+	for _, g := range b.syntax.groups {
+		if g.bareName() == "" {
+			g.walk(show)
+		}
+		b.windowed = b.windowed || isWindow(g)
+	}
+}
+
+func isWindowBound(name string) bool {
+	return strings.EqualFold(name, "window_start") || strings.EqualFold(name, "window_end")
+}
+
+func (b *binder) isShown(name string) bool {
+	return b.shown[name] != 0 || slices.Contains(metaNames, name)
+}
+
+// tableNamed finds a table by its alias, or by its topic if it has none. It returns -1 if there is none.
+func (b *binder) tableNamed(name string) int {
+	return slices.IndexFunc(b.syntax.tables, func(t tableSyntax) bool {
+		return t.alias.text == "" && t.topic.text == name || strings.EqualFold(t.alias.text, name)
+	})
+}
+
+// cutTable takes the name of a table off a column's steps. The table is -1 if they begin with none.
+func (b *binder) cutTable(steps []step) (table int, rest []step) {
+	name := steps[0].name
+	for i := 1; i < min(len(steps), query.PathNamesMax) && steps[i].subscript == nil; i++ {
+		if table = b.tableNamed(name); table >= 0 {
+			return table, steps[i:]
+		}
+		name += "." + steps[i].name
+	}
+	return -1, steps
+}
+
+func (b *binder) tableNames() (names []string) {
+	for _, t := range b.tables {
+		names = append(names, t.Name)
+	}
+	return names
+}
+
+// qualified spells a field with its table, for a hint.
+func (b *binder) qualified(table int, field string) string {
+	return spell(b.tables[table].Name) + "." + spell(field)
+}
+
+// spell puts a name in quotes if it needs them.
+func spell(name string) string {
+	if name == "" || isDigit(rune(name[0])) || strings.TrimFunc(name, continuesWord) != "" {
+		return `"` + brief(strings.ReplaceAll(name, `"`, `""`)) + `"`
+	}
+	return brief(name)
+}
+
+func (b *binder) column(n *node, s scope) *query.Expr {
+	if s.constant {
+		b.fail(n.at, "%s must be a constant, and %s is a column: write text in single quotes",
+			s.clause, brief(b.textOf(n)))
+		return b.null(n.at)
+	}
+	if name := n.bareName(); name != "" {
+		if e := b.windowBound(n, s); e != nil {
+			return e
+		}
+		if e := b.alias(n, s); e != nil {
+			return e
+		}
+	}
+	table, steps := b.cutTable(n.steps)
+	if table < 0 {
+		table = b.impliedTable(n)
+	}
+	if table >= s.tables {
+		b.fail(n.at, "%s is joined only after this condition", spell(b.tables[table].Name))
+	}
+	if first := steps[0].name; slices.Contains(metaNames, first) {
+		if len(steps) > 1 {
+			b.fail(n.at, "%s is the message's own, and has no members or elements", first)
+		}
+		return b.leaf(n, query.Expr{Op: query.OpMeta, Table: table, Name: first})
+	}
+	return b.leaf(n, query.Expr{Op: query.OpField, Table: table, Name: b.path(n, steps)})
+}
+
+// windowBound binds window_start and window_end, or returns nil. They may also be fields, since pipelines write them.
+func (b *binder) windowBound(n *node, s scope) *query.Expr {
+	name := n.bareName()
+	switch {
+	case !b.windowed || !isWindowBound(name):
+		return nil
+	case s.perGroup && strings.EqualFold(name, "window_start"):
+		return b.leaf(n, query.Expr{Op: query.OpWindowStart})
+	case s.perGroup:
+		return b.leaf(n, query.Expr{Op: query.OpWindowEnd})
+	case !b.isShown(name):
+		b.fail(n.at, "%s is known only after grouping, so not in %s: use HAVING, or write %s for a field of that name",
+			name, s.clause, b.qualified(0, name))
+	}
+	return nil
+}
+
+// alias returns the expression that a bare name stands for, or nil if it is a column.
+func (b *binder) alias(n *node, s scope) *query.Expr {
+	name := n.bareName()
+	e := b.aliased(name, s.aliases)
+	switch {
+	case e == nil:
+		return nil
+	case s.rule == groupFirst:
+		if slices.ContainsFunc(b.plan.Groups, func(g query.Column) bool { return isColumn(g.Expr, name) }) {
+			return nil
+		}
+		return e
+	case b.isShown(name), s.inAggregate && b.facts[e].perGroup():
+		return nil
+	case b.facts[e].perGroup() && !s.perGroup:
+		b.fail(n.at, "%s is known only after grouping, so not in %s: use HAVING, or write %s for a field of that name",
+			spell(name), s.clause, b.qualified(0, name))
+	case s.rule == refuseAlias && !b.facts[e].perGroup():
+		b.fail(n.at, "%s is an alias, but may also be a field: in %s, repeat its expression, or write %s for the field",
+			spell(name), s.clause, b.qualified(0, name))
+	}
+	return e
+}
+
+func isColumn(e *query.Expr, name string) bool {
+	return (e.Op == query.OpField || e.Op == query.OpMeta) && e.Name == pathEscapes.Replace(name)
+}
+
+// aliased is the expression of the last of the first items that has this alias, or nil.
+func (b *binder) aliased(name string, items int) *query.Expr {
+	having := b.aliases[strings.ToLower(name)]
+	if n, _ := slices.BinarySearch(having, items); n > 0 {
+		return b.outputs[having[n-1]].expr
+	}
+	return nil
+}
+
+// impliedTable is the table of a column that names none.
+func (b *binder) impliedTable(n *node) int {
+	first := n.steps[0].name
+	switch {
+	case b.hasIntervalJoin() && len(n.steps) > 1 && n.steps[1].subscript == nil:
+		b.fail(n.at, "there is no table %s%s", spell(first), suggest(first, b.tableNames(),
+			"in a join, each column begins with its table, which is one of "+strings.Join(b.tableNames(), ", ")))
+	case b.hasIntervalJoin():
+		b.fail(n.at, "in a join, each column needs its table: write %s or %s",
+			b.qualified(0, first), b.qualified(1, first))
+	case !slices.Contains(metaNames, first):
+		// DuckDB would take the field of a lookup, or find it ambiguous.
+		for table := 1; table < len(b.tables); table++ {
+			if b.shown[first]&(1<<table) != 0 {
+				b.fail(n.at, "%s is ambiguous: write %s or %s",
+					spell(first), b.qualified(0, first), b.qualified(table, first))
+			}
+		}
+	}
+	return 0
+}
+
+var pathEscapes = strings.NewReplacer(`\`, `\\`, `.`, `\.`)
+
+// path spells a field as query.ParsePath reads it.
+func (b *binder) path(n *node, steps []step) string {
+	if len(steps) > query.PathNamesMax {
+		b.fail(n.at, "this field has more than %d names", query.PathNamesMax)
+		return ""
+	}
+	names := make([]string, len(steps))
+	for i, s := range steps {
+		if s.subscript != nil {
+			s.name = b.subscript(s.subscript)
+		}
+		names[i] = pathEscapes.Replace(s.name)
+	}
+	path := strings.Join(names, ".")
+	if len(path) > query.NameBytesMax {
+		b.fail(n.at, "this field's name is longer than %d bytes", query.NameBytesMax)
+	}
+	return path
+}
+
+func (b *binder) subscript(n *node) string {
+	switch v := b.value(n, "a subscript"); {
+	case v.Kind() == query.String && len(v.Text()) > 0:
+		return string(v.Text())
+	case v.Kind() == query.Int && v.Int() > 0:
+		return strconv.FormatInt(v.Int()-1, 10)
+	case v.Kind() == query.Int && v.Int() == 0:
+		b.fail(n.at, "elements count from 1: write [1] for the first")
+	case v.Kind() == query.Int:
+		b.fail(n.at, "counting elements from the end is not supported")
+	default:
+		b.fail(n.at, "a subscript must be the number of an element, or the name of a member")
+	}
+	return ""
+}

@@ -1,0 +1,176 @@
+package sql
+
+import (
+	"encoding/json"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"ayder/query"
+)
+
+// setOptions calls the setter of each option.
+func (b *binder) setOptions(options []option, setters map[string]func(option)) {
+	seen := make(map[string]bool)
+	for _, o := range options {
+		switch set := setters[o.text]; {
+		case b.err != nil:
+		case set == nil:
+			known := slices.Sorted(maps.Keys(setters))
+			b.fail(o.at, "unknown option %s%s", spell(o.text),
+				suggest(o.text, known, "the options here are "+strings.Join(known, ", ")))
+		case seen[o.text]:
+			b.fail(o.at, "the option %s is given twice", o.text)
+		default:
+			seen[o.text] = true
+			set(o)
+		}
+	}
+}
+
+func (b *binder) textOption(o option) string {
+	v := b.value(o.value, o.text)
+	if v.Kind() != query.String || len(v.Text()) == 0 {
+		b.fail(o.value.at, "%s must be text in single quotes, and not empty", o.text)
+	}
+	return string(v.Text())
+}
+
+func (b *binder) choice(o option, choices ...string) string {
+	text := strings.ToLower(b.textOption(o))
+	if !slices.Contains(choices, text) {
+		b.fail(o.value.at, "%s cannot be '%s'%s", o.text, brief(text),
+			suggest(text, choices, "it is one of "+strings.Join(choices, ", ")))
+	}
+	return text
+}
+
+func (b *binder) boolOption(o option) bool {
+	v := b.value(o.value, o.text)
+	if v.Kind() != query.Bool {
+		b.fail(o.value.at, "%s must be TRUE or FALSE", o.text)
+	}
+	return v.Bool()
+}
+
+// jsonOption reads an option whose text is what the JSON form has there.
+func (b *binder) jsonOption(o option, into any, example string) {
+	if json.Unmarshal([]byte(b.textOption(o)), into) != nil {
+		b.fail(o.value.at, "%s must be JSON in single quotes, such as '%s'", o.text, example)
+	}
+}
+
+func (b *binder) tableOptions(s *query.Source, options []option) {
+	var d query.Decode
+	b.setOptions(options, map[string]func(option){
+		"format": func(o option) {
+			d.Type = strings.TrimSuffix(b.choice(o, "json", "avro", "protobuf", "proto"), "buf")
+		},
+		"encoding":       func(o option) { d.Encoding = b.choice(o, "json", "binary", "confluent", "container") },
+		"schema":         func(o option) { d.SchemaText = b.textOption(o) },
+		"schema_id":      func(o option) { d.SchemaID = new(uint32(b.integer(o.value, o.text, math.MaxUint32))) },
+		"descriptor_set": func(o option) { d.DescriptorSetB64 = b.textOption(o) },
+		"message":        func(o option) { d.Message = b.textOption(o) },
+		"apply_defaults": func(o option) { d.ApplyDefaults = new(b.boolOption(o)) },
+		"field_aliases":  func(o option) { b.jsonOption(o, &d.FieldAliases, `{"name":["old_name"]}`) },
+		"time_fields":    func(o option) { b.jsonOption(o, &d.TimeFields, `["created","updated"]`) },
+
+		"allowed_lateness": func(o option) { s.AllowedLatenessMs = new(b.durationMs(o.value, o.text, 0)) },
+	})
+	if slices.ContainsFunc(options, func(o option) bool { return o.text != "allowed_lateness" }) {
+		s.Decode = &d
+	}
+}
+
+// pipeline applies the options of a pipeline, and refuses what cannot be one.
+func (b *binder) pipeline(s *statementSyntax, st *Statement) {
+	if !b.inPipeline {
+		return
+	}
+	b.checkContinuous()
+	plan := b.plan
+	plan.PerWindow = plan.Window != nil
+	eventTime := func(o option, leastMs int64) int64 {
+		if plan.Window == nil && plan.Join == nil {
+			b.fail(o.at, "%s applies only to a pipeline with a window, or with a join within a time interval", o.text)
+		}
+		return b.durationMs(o.value, o.text, leastMs)
+	}
+	b.setOptions(s.options, map[string]func(option){
+		"allowed_lateness":  func(o option) { plan.AllowedLatenessMs = eventTime(o, 0) },
+		"idle_timeout":      func(o option) { plan.TimeOptions.IdleTimeoutMs = new(eventTime(o, 1)) },
+		"max_ahead":         func(o option) { plan.TimeOptions.MaxAheadMs = new(eventTime(o, 0)) },
+		"dead_letter_topic": func(o option) { st.DeadLetterTopic = b.textOption(o) },
+		"into_partition":    func(o option) { st.IntoPartition = uint32(b.integer(o.value, o.text, math.MaxUint32)) },
+		"start": func(o option) {
+			start := b.choice(o, "earliest", "latest")
+			for i := range len(b.tables) - len(plan.Lookups) {
+				b.tables[i].Start = start
+			}
+		},
+		"open_windows": func(o option) {
+			if st.DiscardWindows = b.choice(o, "keep", "discard") == "discard"; !st.Replace {
+				b.fail(o.at, "open_windows applies only to CREATE OR REPLACE PIPELINE")
+			}
+		},
+	})
+}
+
+// checkContinuous refuses a query whose rows would have to be changed after they are written.
+func (b *binder) checkContinuous() {
+	s, plan := b.syntax, b.plan
+	what, at := "", 0
+	switch {
+	case s.distinct.given():
+		what, at = "DISTINCT", s.distinct.at
+	case s.orderBy.given():
+		what, at = "ORDER BY", s.orderBy.at
+	case plan.Limit >= 0:
+		what, at = "LIMIT", s.limit.at
+	case plan.Offset > 0:
+		what, at = "OFFSET", s.offset.at
+	}
+	const addWindow = "add a window such as TUMBLE(_time, INTERVAL '1 minute') to GROUP BY"
+	switch {
+	case plan.Window == nil && plan.Grouped && !s.distinct.given():
+		b.fail(b.groupingAt(), "updating results are not supported: to aggregate in a pipeline, "+addWindow)
+	case plan.Window == nil && what != "":
+		b.fail(at, "in a pipeline, %s applies to each window, since its input has no end: "+addWindow, what)
+	case plan.Window == nil:
+	case plan.Window.GapMs != nil && what != "":
+		b.fail(at, "%s with SESSION is not supported in a pipeline, since each group has its own sessions", what)
+	case plan.Join != nil && !b.isTimeOfSide(0) && !b.isTimeOfSide(1):
+		b.fail(s.groups[slices.IndexFunc(s.groups, isWindow)].args[0].at,
+			"in a pipeline, the window of a join must use one of the two times in the join's interval")
+	case plan.Join == nil && b.facts[plan.WindowTime].tables > leftTable:
+		b.fail(plan.WindowTime.At, "in a pipeline, the time of a window cannot come from JOIN TABLE")
+	}
+}
+
+// groupingAt is the place of what makes the rows groups.
+func (b *binder) groupingAt() int {
+	if b.syntax.groupBy.given() {
+		return b.syntax.groupBy.at
+	}
+	for i, o := range b.outputs {
+		if b.facts[o.expr].aggregate {
+			return b.syntax.items[i].expr.at
+		}
+	}
+	if b.syntax.having != nil {
+		return b.syntax.having.at
+	}
+	return b.syntax.orderBy.at
+}
+
+func (b *binder) isTimeOfSide(side int) bool {
+	window, joined := b.plan.WindowTime, b.plan.Join.Sides[side].Time
+	switch {
+	case window == nil:
+		return side == 0 && joined == nil
+	case joined == nil:
+		return isMeta(window, side, query.MetaTime)
+	}
+	return b.facts[window].id == b.facts[joined].id
+}

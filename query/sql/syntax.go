@@ -1,0 +1,114 @@
+package sql
+
+import "ayder/query"
+
+// node is an expression as it is written. Nodes form a tree: what repeats an operand is expanded by the binder, which
+// counts it.
+type node struct {
+	op   string // an operator of query.Expr, or one of the constants below
+	args []*node
+
+	value    query.Value // of a literal
+	name     string      // of a function or an interval's unit, in lower case; of a parameter, its digits
+	steps    []step      // of a column; of a star, those before it
+	distinct bool        // of a call
+	filter   *node       // of a call
+
+	at, end int
+	height  int
+}
+
+// The nodes that are not operators of query.Expr.
+const (
+	literalNode    = "#literal"
+	paramNode      = "#param"
+	columnNode     = "#column"
+	starNode       = "#star"
+	callNode       = "#call"
+	betweenNode    = "#between"
+	simpleCaseNode = "#case" // the operand, then as "case"
+	intervalNode   = "#interval"
+	plusNode       = "#plus"
+)
+
+// step is a part of a column: a name, or a subscript.
+type step struct {
+	name      string
+	subscript *node
+}
+
+// bareName is the name of a column that has no other step, or "".
+func (n *node) bareName() string {
+	if n.op != columnNode || len(n.steps) > 1 {
+		return ""
+	}
+	return n.steps[0].name
+}
+
+// walk visits n, which may be nil, and everything in it.
+func (n *node) walk(visit func(*node)) {
+	if n == nil {
+		return
+	}
+	visit(n)
+	n.filter.walk(visit)
+	for _, arg := range n.args {
+		arg.walk(visit)
+	}
+}
+
+// name is a name and its place. Its text is empty if the statement has none.
+type name struct {
+	text string
+	at   int
+}
+
+type statementSyntax struct {
+	kind           Kind
+	replace        bool
+	pipeline, into name
+	options        []option
+	query          *selectSyntax
+}
+
+// option is one of WITH (name = value). The name is in lower case.
+type option struct {
+	name
+	value *node
+}
+
+// selectSyntax is a SELECT. Its tokens are the keywords that it has, and zero for those that it lacks.
+type selectSyntax struct {
+	items                       []item
+	tables                      []tableSyntax
+	where, having               *node
+	groups                      []*node
+	order                       []orderTerm
+	limit, offset               *node
+	distinct, groupBy, groupAll token
+	orderBy, ties, perWindow    token
+}
+
+// given reports whether the statement has this token.
+func (t token) given() bool { return t.kind != endToken }
+
+type item struct {
+	expr  *node
+	alias name
+}
+
+type tableSyntax struct {
+	topic, alias name
+	options      []option
+
+	// Of the tables after the first:
+	joinAt      int
+	lookup      bool
+	left, right bool // which sides are outer
+	on          *node
+}
+
+type orderTerm struct {
+	expr                   *node // nil: ALL
+	descending, nullsFirst bool
+}

@@ -1,0 +1,160 @@
+package sql
+
+import "strings"
+
+func wordSet(words string) map[string]bool {
+	set := make(map[string]bool)
+	for word := range strings.FieldsSeq(words) {
+		set[word] = true
+	}
+	return set
+}
+
+// reserved words are columns only in quotes, or after a dot.
+var reserved = wordSet(`ALL AND AS BETWEEN CASE DISTINCT ELSE END EXCEPT FALSE FETCH FROM GROUP HAVING ILIKE IN
+	INTERSECT INTO IS JOIN LIKE LIMIT NOT NULL OFFSET ON OR ORDER SELECT THEN TRUE UNION WHEN WHERE WITH`)
+
+// needAS are further words that are aliases only after AS, because they may go on with what is before them.
+var needAS = wordSet(`ANTI ASC ASOF COLLATE CROSS DESC EMIT ESCAPE FOR FULL GLOB INNER ISNULL LATERAL LEFT
+	MATCH_RECOGNIZE NATURAL NOTNULL OUTER OVER PIVOT POSITIONAL QUALIFY REGEXP RIGHT RLIKE SEMI SIMILAR TABLESAMPLE
+	UNPIVOT USING WINDOW`)
+
+// afterAlias are the keywords of which a mistyped one is read as an alias.
+var afterAlias = strings.Fields("FROM WHERE GROUP HAVING ORDER LIMIT OFFSET JOIN LEFT RIGHT INNER FULL ON WITH")
+
+// units are those of INTERVAL 5 SECONDS, in the singular. query.ParseInterval refuses the longer ones by name.
+var units = wordSet(`MICROSECOND MILLISECOND SECOND MINUTE HOUR DAY WEEK MONTH QUARTER YEAR DECADE CENTURY CENTURIE
+	MILLENNIUM MILLENNIA`)
+
+// literalTypes may stand before a text, as in DATE '2024-01-31'.
+var literalTypes = wordSet("DATE DATETIME TIME TIMESTAMP TIMESTAMPTZ")
+
+const (
+	noSubqueries = "subqueries are not supported: write the inner query to a topic with CREATE PIPELINE, and read that"
+	noOver       = "window functions (OVER) are not supported: group by TUMBLE, HOP or SESSION, and rank with " +
+		"ORDER BY and LIMIT n PER WINDOW"
+	noWindowTables = "window table functions are not supported: read the topic itself, and write " +
+		"GROUP BY TUMBLE(time, INTERVAL '1 minute')"
+	noGroupingSets = "ROLLUP, CUBE and GROUPING SETS are not supported: run one query for each grouping"
+	noArrows       = "the operators -> and ->> are not supported: write a nested field as a.b, and an element as a[1]"
+	noBits         = "bitwise operators are not supported"
+	noRegexp       = "this operator is not supported: write LIKE, or regexp_matches(text, pattern)"
+	noLists        = "lists, rows and structs cannot be built: name each value by itself"
+	joinForms      = "write JOIN ... ON with a key and a time interval, or JOIN TABLE ... ON for a lookup"
+	noChanges      = "a topic's messages are only produced and read. To keep writing the rows of a query to a " +
+		"topic, write CREATE PIPELINE name INTO topic AS SELECT ..."
+)
+
+// refusals say what is not supported, by the one or two tokens that begin it. They are looked up only where the parser
+// cannot go on, so they reserve no word.
+var refusals = map[string]string{
+	"UNION": `UNION is not supported: read several topics with a pattern, as in FROM "orders.*", or run each query ` +
+		"by itself",
+	"INTERSECT":       "INTERSECT is not supported: " + joinForms,
+	"EXCEPT":          "EXCEPT is not supported: write a LEFT JOIN, and keep the rows whose right side IS NULL",
+	"OVER":            noOver,
+	"QUALIFY":         "QUALIFY is not supported: rank with ORDER BY and LIMIT n PER WINDOW, or use arg_max",
+	"WINDOW":          "the WINDOW clause is not supported: write GROUP BY TUMBLE(time, size), HOP or SESSION",
+	"EMIT":            "EMIT is not supported: for continuous results, write CREATE PIPELINE name INTO topic AS SELECT",
+	"CROSS":           "CROSS JOIN is not supported: " + joinForms,
+	"NATURAL":         "NATURAL JOIN is not supported: " + joinForms,
+	"POSITIONAL":      "POSITIONAL JOIN is not supported: " + joinForms,
+	"ASOF":            "ASOF JOIN is not supported: " + joinForms,
+	"LATERAL":         "LATERAL is not supported: " + joinForms,
+	"SEMI":            "SEMI JOIN is not supported: write a JOIN with SELECT DISTINCT",
+	"ANTI":            "ANTI JOIN is not supported: write a LEFT JOIN, and keep the rows whose right side IS NULL",
+	"OUTER":           "OUTER needs LEFT, RIGHT or FULL before it",
+	"USING":           "USING is not supported: write ON a.key = b.key",
+	"USING SAMPLE":    "samples are not supported: write LIMIT, or a condition such as _offset % 100 = 0",
+	"TABLESAMPLE":     "samples are not supported: write LIMIT, or a condition such as _offset % 100 = 0",
+	"FOR SYSTEM_TIME": "FOR SYSTEM_TIME is not supported: JOIN TABLE looks up the newest row of a compacted topic",
+	"FOR UPDATE":      "FOR UPDATE is not supported: a query locks nothing",
+	"MATCH_RECOGNIZE": "MATCH_RECOGNIZE is not supported",
+	"PIVOT":           "PIVOT is not supported: write an aggregate with FILTER (WHERE ...) for each column",
+	"UNPIVOT":         "UNPIVOT is not supported",
+	"WITHIN GROUP":    "WITHIN GROUP is not supported: write approx_quantile(value, 0.5)",
+	"WITH ROLLUP":     noGroupingSets,
+	"WITH CUBE":       noGroupingSets,
+	"INTO":            "SELECT INTO is not supported: write CREATE PIPELINE name INTO topic AS SELECT ...",
+	"COLLATE":         "COLLATE is not supported: to ignore case, write lower(text) or ILIKE",
+	"AT TIME":         "AT TIME ZONE is not supported: all times are in UTC",
+	"SIMILAR":         noRegexp,
+	"GLOB":            noRegexp,
+	"REGEXP":          noRegexp,
+	"RLIKE":           noRegexp,
+	"~":               noRegexp,
+	"!~":              noRegexp,
+	"->":              noArrows,
+	"->>":             noArrows,
+	"&":               noBits,
+	"|":               noBits,
+	"<<":              noBits,
+	">>":              noBits,
+	"&&":              "&& is not supported: write AND",
+	"!":               "! is not supported: write NOT",
+	"<=>":             "<=> is not supported: write IS NOT DISTINCT FROM",
+	"=>":              "=> is not supported: write >= to compare, and arguments without names",
+	":=":              ":= is not supported: write = to compare, and arguments without names",
+	"{":               noLists,
+}
+
+// otherStatements say what to do in place of a statement that begins with these one or two words.
+var otherStatements = map[string]string{
+	"WITH":                "write the inner query to a topic with CREATE PIPELINE, and read that",
+	"FROM":                "begin with SELECT",
+	"VALUES":              "a statement reads a topic",
+	"INSERT":              noChanges,
+	"UPDATE":              noChanges,
+	"DELETE":              noChanges,
+	"MERGE":               noChanges,
+	"TRUNCATE":            noChanges,
+	"COPY":                "ask for the rows of a SELECT as CSV or NDJSON",
+	"ALTER":               "change a pipeline with CREATE OR REPLACE PIPELINE",
+	"SHOW":                "list topics and pipelines with the command line or the console",
+	"DESCRIBE":            "a topic has no declared columns. To see some, write SELECT * FROM topic LIMIT 10",
+	"EXPLAIN":             "the stats of a query say how much it has read",
+	"SET":                 "a statement has no session",
+	"USE":                 "a statement has no session",
+	"BEGIN":               "a statement has no session",
+	"CREATE TABLE":        "every topic is a table already. To fill one, write CREATE PIPELINE name INTO topic AS ...",
+	"CREATE STREAM":       "every topic is a table already. To fill one, write CREATE PIPELINE name INTO topic AS ...",
+	"CREATE VIEW":         "write CREATE PIPELINE name INTO topic AS SELECT ...",
+	"CREATE MATERIALIZED": "write CREATE PIPELINE name INTO topic AS SELECT ...",
+	"DROP TABLE":          "delete a topic with the command line or the console",
+	"DROP VIEW":           "write DROP PIPELINE name",
+}
+
+const (
+	noExactQuantiles = "write approx_quantile(value, 0.5), since exact quantiles would keep every value"
+	byArgMinOrMax    = "write arg_min(value, _time) for the first value, or arg_max(value, _time) for the last"
+	byMoments        = "compute it from count(x), sum(x) and sum(x * x)"
+	aggregatesAre    = "the aggregates are count, sum, avg, min, max, arg_min, arg_max, count_if and approx_quantile"
+)
+
+// otherFunctions say what to write in place of a function of other engines.
+var otherFunctions = func() map[string]string {
+	hints := make(map[string]string)
+	for _, group := range [][2]string{
+		{"median quantile quantile_cont quantile_disc percentile percentile_cont percentile_disc", noExactQuantiles},
+		{"approx_percentile percentile_approx reservoir_quantile", "write approx_quantile(value, 0.5)"},
+		{"approx_count_distinct count_distinct", "write count(DISTINCT value)"},
+		{"first last any_value arbitrary first_value last_value earliest_by_offset latest_by_offset", byArgMinOrMax},
+		{"stddev stddev_pop stddev_samp variance var_pop var_samp", byMoments},
+		{"bool_and bool_or every", "write min(condition) or max(condition)"},
+		{"array_agg list string_agg group_concat listagg collect_list histogram mode product", aggregatesAre},
+		{"corr covar_pop covar_samp bit_and bit_or bit_xor entropy kurtosis skewness mad topk", aggregatesAre},
+		{"row_number rank dense_rank ntile lag lead", noOver},
+		{"tumble_start hop_start session_start", "write window_start"},
+		{"tumble_end hop_end session_end", "write window_end"},
+		{"rollup cube grouping", noGroupingSets},
+		{"unnest explode", "a message gives one row. Name an element as items[1]"},
+		{"random uuid gen_random_uuid", "the same messages must give the same rows"},
+		{"any some", "write IN (...)"},
+		{"row struct_pack list_value", noLists},
+	} {
+		for function := range strings.FieldsSeq(group[0]) {
+			hints[function] = group[1]
+		}
+	}
+	return hints
+}()
