@@ -106,7 +106,7 @@ func (a *aggregation) footprint() footprint {
 
 // spread bounds the range of a cell: its last window starts less than so many milliseconds after its first.
 func (a *aggregation) spread() int64 {
-	if a.upgraded {
+	if a.upgraded && !a.q.window.none() {
 		return a.q.window.size
 	}
 	return 1

@@ -51,9 +51,16 @@ func (r *Rows) AppendStats(b []byte) []byte {
 // selectRun is a Program's run in progress.
 type selectRun struct {
 	execution
-	ranked ranking
-	err    error
+	ranked   ranking
+	err      error
+	overtime int // the work that showGroups has done after the time was up
 }
+
+// Work is counted in bytes that could have been read instead, as Decoder.Work is.
+const (
+	groupWork       = 256       // of one cell of a row
+	overtimeWorkMax = 256 << 20 // enough for as many groups as fit into a query's memory
+)
 
 // Run evaluates the statement over the messages of each table in From, which a join may read more than once. tables
 // are those of NewTables, filled. The error is a *RequestError.
@@ -201,6 +208,7 @@ func (r *selectRun) showGroups() error {
 				return err
 			}
 		}
+		work := row.calc.work() + groupWork*len(a.near)
 		a.closeNext()
 		if next := a.next(); p.PerWindow && (next == nil || next.start != start) {
 			rows, _ := into.finish()
@@ -208,7 +216,7 @@ func (r *selectRun) showGroups() error {
 				r.ranked.keep(ranked)
 			}
 		}
-		if by := r.stopsShowing(into, row.calc.work()); by != "" {
+		if by := r.stopsShowing(into, work); by != "" {
 			r.result.TruncatedBy = cmp.Or(r.result.TruncatedBy, by)
 			break
 		}
@@ -217,19 +225,19 @@ func (r *selectRun) showGroups() error {
 }
 
 // stopsShowing names the limit that keeps the next group from being shown, if one does. A run that is out of time
-// still shows its groups, unless their expressions take long.
+// still shows its groups, but not without end: one message can be in a thousand windows.
 func (r *selectRun) stopsShowing(into *ranking, work int) string {
-	r.unasked++
 	r.unread += work
 	switch {
 	case r.limits.StateBytes > 0 && into.memoryBytes() > r.limits.StateBytes:
 		return "memory"
-	case r.limits.Expired == nil || (r.unasked < expiryMessages && r.unread < expiryBytes):
+	case r.limits.Expired == nil || r.unread < expiryMessages*groupWork:
 		return ""
+	case r.limits.Expired():
+		r.overtime += r.unread
 	}
-	slow := r.unread >= expiryBytes
-	r.unasked, r.unread = 0, 0
-	if r.limits.Expired() && slow { // asking lets producers go first
+	r.unread = 0
+	if r.overtime > overtimeWorkMax {
 		return "time"
 	}
 	return ""
