@@ -18,23 +18,27 @@ func arithmetic(op byte) *function {
 	}
 	compile := func(c *calculator, e *Expr) func() *Value {
 		a, b := c.argument(e.Args[0], takes[0]), c.argument(e.Args[1], takes[1])
+		numberIsLength := e.Args[0].Value.isText() || e.Args[1].Op == OpConstant
 		var result Value
 		return func() *Value {
-			switch v, w := a.get(), b.get(); {
+			v, w := a.get(), b.get()
+			if c.calculateSmall(&result, op, v, w) {
+				return &result
+			}
+			switch {
 			case v.isNumber() && w.isNumber():
-				result = c.calculate(op, v, w)
+				result = c.calculateLarge(op, v, w)
 			case v.kind <= Null || w.kind <= Null:
 				return &nullResult
 			default:
 				x, y := *v, *w
-				if !convertArgument(&x, takes[0]) {
+				switch {
+				case !convertArgument(&x, takes[0]):
 					return c.refuse(e.Args[0])
-				}
-				if !convertArgument(&y, takes[1]) {
+				case !convertArgument(&y, takes[1]):
 					return c.refuse(e.Args[1])
-				}
-				if v.isText() && y.isNumber() { // a date minus 1 must not be taken for the time since 1970
-					return c.refuse(culprit(e))
+				case x.kind == Time && y.isNumber() && (v.isText() || numberIsLength):
+					return c.refuse(culprit(e)) // meant as so many days or seconds, not as a time in 1970
 				}
 				result = calculateTimes(op, x, y)
 			}
@@ -44,23 +48,37 @@ func arithmetic(op byte) *function {
 			return &result
 		}
 	}
-	return &function{takes: takes, compile: compile}
+	return &function{takes: takes, compile: compile, prepare: checkTimeShift}
+}
+
+// checkTimeShift refuses a time plus or minus a number, which has no unit.
+func checkTimeShift(e *Expr) (evalFunc, error) {
+	if (e.Op == "+" || e.Op == "-") && e.Args[1].Value.isNumber() && alwaysTime(e.Args[0]) {
+		return nil, exprError(e.Args[1], "a time is moved by an interval, such as INTERVAL '1 day', not by a number")
+	}
+	return nil, nil
+}
+
+func alwaysTime(e *Expr) bool {
+	return e.Op == OpWindowStart || e.Op == OpWindowEnd || (e.Op == OpMeta && e.Name == MetaTime) ||
+		e.Value.kind == Time || readQuoted(e.Value).kind == Time
 }
 
 // calculate applies an operator to two numbers: exactly if they are exact and the result has at most 38 digits.
-func (c *calculator) calculate(op byte, v, w *Value) Value {
+func (c *calculator) calculate(op byte, v, w *Value) (result Value) {
+	if c.calculateSmall(&result, op, v, w) {
+		return result
+	}
+	return c.calculateLarge(op, v, w)
+}
+
+// calculateLarge is for the numbers that calculateSmall does not take.
+func (c *calculator) calculateLarge(op byte, v, w *Value) Value {
 	divides := op == '/' || op == '%' || op == integerDivision
 	if divides && w.nearestFloat() == 0 {
 		return nullResult
 	}
 	if op != '/' && v.kind != Float && w.kind != Float {
-		x, xIsSmall := v.small()
-		y, yIsSmall := w.small()
-		if xIsSmall && yIsSmall {
-			if z, ok := x.apply(op, y); ok {
-				return c.smallValue(z)
-			}
-		}
 		if z, ok := c.calculateWide(op, v, w); ok {
 			return z
 		}
@@ -124,7 +142,7 @@ func calculateTimes(op byte, v, w Value) Value {
 		return unfit
 	}
 	for _, x := range []*Value{&v, &w} {
-		if x.kind != Duration && !convertArgument(x, 't') || bounded(*x).kind == Missing {
+		if (x.kind != Duration && !convertArgument(x, 't')) || bounded(*x).kind == Missing {
 			return unfit
 		}
 	}

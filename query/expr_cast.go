@@ -11,6 +11,7 @@ type castFunc func(c *calculator, v *Value) Value
 
 // castTypes has the types by all their names. That of decimals is nil, since it depends on precision and scale.
 var castTypes = func() map[string]castFunc {
+	hugest := strings.Repeat("9", exactDigitsMax)
 	byName := map[string]castFunc{}
 	for names, cast := range map[string]castFunc{
 		"boolean,bool":                   castToBool,
@@ -22,7 +23,7 @@ var castTypes = func() map[string]castFunc {
 		"usmallint":                      castToInteger(IntValue(0), IntValue(math.MaxUint16)),
 		"uinteger":                       castToInteger(IntValue(0), IntValue(math.MaxUint32)),
 		"ubigint":                        castToInteger(IntValue(0), UintValue(math.MaxUint64)),
-		"hugeint":                        castToDecimal(exactDigitsMax, 0),
+		"hugeint":                        castToInteger(NumberValue([]byte("-"+hugest)), NumberValue([]byte(hugest))),
 		"double,double precision,float8": castToDouble,
 		"float,real,float4":              castToFloat,
 		"decimal,numeric":                nil,
@@ -118,10 +119,9 @@ func castToInteger(lowest, highest Value) castFunc {
 			return unfit
 		case n.kind == Float:
 			n = wholeFloat(FloatValue(math.RoundToEven(n.Float())))
-		case n.kind == Decimal:
-			n = c.round(&n, 0, halfAway)
 		}
-		if (n.kind != Int && n.kind != Uint) || compareNumbers(n, lowest) < 0 || compareNumbers(n, highest) > 0 {
+		n = c.round(&n, 0, halfAway)
+		if n.kind == Missing || compareNumbers(n, lowest) < 0 || compareNumbers(n, highest) > 0 {
 			return unfit
 		}
 		return n

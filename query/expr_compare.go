@@ -90,9 +90,12 @@ func culprit(e *Expr) *Expr {
 // comparison is the operator that has these results.
 func comparison(less, equal, greater truth) *function {
 	compile := func(c *calculator, e *Expr) func() truth {
-		a, b, results := c.comparand(e.Args[0]), c.comparand(e.Args[1]), [3]truth{less, equal, greater}
+		a := c.comparand(e.Args[0])
+		b := c.comparand(e.Args[1])
+		results := [3]truth{less, equal, greater}
 		if a.constant {
-			a, b, results = b, a, [3]truth{greater, equal, less}
+			a, b = b, a
+			results = [3]truth{greater, equal, less}
 		}
 		return c.compareOperands(a, b, results, culprit(e))
 	}
@@ -147,8 +150,8 @@ func (c *calculator) compareOperands(a, b *comparand, results [3]truth, blamed *
 func checkComparedTime(e *Expr) (evalFunc, error) {
 	for i, arg := range e.Args {
 		other := e.Args[1-i]
-		isTime := other.Op == OpWindowStart || other.Op == OpWindowEnd || (other.Op == OpMeta && other.Name == MetaTime)
-		if _, fits := convertConstant(arg.Value, 'w'); isTime && (!fits || arg.Value.kind == Duration) {
+		isTime := other.Op != OpConstant && alwaysTime(other)
+		if _, fits := convertConstant(arg.Value, 't'); isTime && !fits && !arg.Value.isNumber() {
 			return nil, notATimeError(arg)
 		}
 	}

@@ -29,7 +29,7 @@ func appendAsText(b []byte, v *Value) []byte {
 	case Duration:
 		return appendIntervalText(b, *v)
 	case Decimal:
-		if !bytes.ContainsAny(v.text, "eE") && v.Float() != 0 || v.places > 0 && v.text[0] != '-' {
+		if !bytes.ContainsAny(v.text, "eE") && (v.Float() != 0 || v.text[0] != '-') {
 			return append(b, v.text...) // with the zeros at its end
 		}
 	}
@@ -42,7 +42,8 @@ func appendDoubleText(b []byte, f float64) []byte {
 	if a := math.Abs(f); a != 0 && (a < 1e-4 || a >= 1e16) {
 		return strconv.AppendFloat(b, f, 'e', -1, 64)
 	}
-	if b = strconv.AppendFloat(b, f, 'f', -1, 64); f == math.Trunc(f) {
+	b = strconv.AppendFloat(b, f, 'f', -1, 64)
+	if f == math.Trunc(f) {
 		b = append(b, ".0"...)
 	}
 	return b
@@ -56,7 +57,8 @@ func appendIntervalText(b []byte, v Value) []byte {
 	}
 	days, seconds := v.bits/secondsPerDay, v.bits%secondsPerDay
 	if days > 0 {
-		if b = fmt.Appendf(b, "%s%d day", sign, days); days > 1 {
+		b = fmt.Appendf(b, "%s%d day", sign, days)
+		if days > 1 {
 			b = append(b, 's')
 		}
 		if seconds == 0 && v.nanos == 0 {
@@ -101,13 +103,15 @@ func parseNumber(text []byte) (Value, bool) {
 		return unfit, false
 	}
 	if plus || len(whole) == 0 || (whole[0] == '0' && len(whole) > 1) || (point && len(fraction) == 0) {
-		if text = nil; negative {
+		text = nil
+		if negative {
 			text = []byte{'-'}
 		}
 		if whole = bytes.TrimLeft(whole, "0"); len(whole) == 0 {
 			text = append(text, '0')
 		}
-		if text = append(text, whole...); len(fraction) > 0 {
+		text = append(text, whole...)
+		if len(fraction) > 0 {
 			text = append(append(text, '.'), fraction...)
 		}
 		text = append(text, exponent...)
@@ -136,7 +140,6 @@ var timeUnits = func() map[string]timeUnit {
 		"month months mon mons":                  {months: 1},
 		"quarter quarters":                       {months: 3},
 		"year years y yr yrs":                    {months: 12},
-		"decade decades":                         {months: 120},
 	} {
 		for name := range strings.FieldsSeq(names) {
 			byName[name] = unit
@@ -147,7 +150,7 @@ var timeUnits = func() map[string]timeUnit {
 
 var (
 	errIntervalForm   = errors.New("an interval is written like '5 seconds', '1 hour 30 minutes' or '01:30:00'")
-	errIntervalMonths = errors.New("intervals of months and years are not supported, since their length varies: use days")
+	errIntervalMonths = errors.New("intervals of months and years are not supported, as their length varies: use days")
 	errIntervalLength = errors.New("the interval is too long")
 )
 
@@ -186,14 +189,16 @@ func (r *timeReader) intervalTerm(first bool) (Value, error) {
 	count := r.number("", min(r.digits(), 18), 1e18)
 	unit, rest := timeUnit{nanos: 3600e9}, int64(0)
 	if bytes.HasPrefix(r.left, []byte(":")) {
-		if rest = r.number(":", 2, 59) * 60e9; r.take(":") {
+		rest = r.number(":", 2, 59) * 60e9
+		if r.take(":") {
 			rest += r.number("", 2, 59)*1e9 + r.fraction()
 		}
 	} else {
 		fraction := r.fraction()
 		r.left = bytes.TrimSpace(r.left)
 		after := bytes.TrimLeft(r.left, "abcdefghijklmnopqrstuvwxyz")
-		if unit = timeUnits[string(r.left[:len(r.left)-len(after)])]; first && len(r.left) == 0 {
+		unit = timeUnits[string(r.left[:len(r.left)-len(after)])]
+		if first && len(r.left) == 0 {
 			unit.nanos = 1e9
 		}
 		r.left = after

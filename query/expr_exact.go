@@ -5,7 +5,6 @@ import (
 	"math/big"
 	"math/bits"
 	"slices"
-	"strconv"
 )
 
 const (
@@ -27,11 +26,31 @@ func (v *Value) small() (d smallDecimal, ok bool) {
 	case v.kind == Decimal && v.places > 0: // so few digits that the float gives them back
 		scaled := math.Float64frombits(v.bits) * float64(powersOfTen[v.places])
 		return smallDecimal{int64(math.RoundToEven(scaled)), int(v.places)}, true
+	case v.kind == Decimal && len(v.text) < len(powersOfTen): // such as one that was stored
+		return readSmall(v.text)
 	}
 	return d, false
 }
 
-// apply calculates x op y, unless that overflows. A divisor is not 0.
+// readSmall takes a number of at most 18 digits, unless it has an exponent.
+func readSmall(text []byte) (d smallDecimal, ok bool) {
+	for i, c := range text {
+		switch {
+		case c == '.':
+			d.places = len(text) - i - 1
+		case c-'0' <= 9:
+			d.n = d.n*10 + int64(c-'0')
+		case c != '-':
+			return d, false
+		}
+	}
+	if text[0] == '-' {
+		d.n = -d.n
+	}
+	return d, true
+}
+
+// apply calculates x op y, unless that overflows or divides by 0.
 func (x smallDecimal) apply(op byte, y smallDecimal) (z smallDecimal, ok bool) {
 	if op == '*' {
 		z.n, ok = multiplyInts(x.n, y.n)
@@ -53,6 +72,8 @@ func (x smallDecimal) apply(op byte, y smallDecimal) (z smallDecimal, ok bool) {
 	case op == '-':
 		z.n = x.n - y.n
 		return z, (z.n < x.n) == (y.n > 0)
+	case y.n == 0:
+		return z, false
 	case op == '%':
 		z.n = x.n % y.n
 		return z, true
@@ -65,35 +86,67 @@ func multiplyInts(x, y int64) (product int64, ok bool) {
 	return int64(low), int64(high)-(x>>63&y)-(y>>63&x) == int64(low)>>63
 }
 
-// smallValue keeps zeros at the end of the fraction, which CAST to text shows.
-func (c *calculator) smallValue(d smallDecimal) Value {
-	if d.places == 0 {
-		return IntValue(d.n)
+// calculateSmall sets result to v op w, if they and it are small. It writes in place, since copying a Value takes as
+// long as the calculation.
+func (c *calculator) calculateSmall(result *Value, op byte, v, w *Value) bool {
+	x, y := smallDecimal{n: int64(v.bits)}, smallDecimal{n: int64(w.bits)}
+	ok := op != '/'
+	if ok && v.kind != Int {
+		x, ok = v.small()
 	}
-	text := c.keep(withPoint(strconv.AppendInt(c.texts, d.n, 10), len(c.texts), d.places))
-	if len(text) > floatDigits+1 {
-		return NumberValue(text)
+	if ok && w.kind != Int {
+		y, ok = w.small()
 	}
-	f := float64(d.n) / float64(powersOfTen[d.places]) // as NumberValue would find it
-	return Value{kind: Decimal, places: uint8(d.places), bits: math.Float64bits(f), text: text}
+	if ok {
+		x, ok = x.apply(op, y)
+	}
+	if ok {
+		c.setSmall(result, x)
+	}
+	return ok
 }
 
-// withPoint puts a point before the last digits of the integer b[from:].
-func withPoint(b []byte, from, places int) []byte {
-	if places == 0 {
-		return b
+func (c *calculator) smallValue(d smallDecimal) (v Value) {
+	c.setSmall(&v, d)
+	return v
+}
+
+// setSmall keeps zeros at the end of the fraction, which CAST to text shows.
+func (c *calculator) setSmall(v *Value, d smallDecimal) {
+	*v = Value{}
+	if d.places == 0 {
+		v.kind, v.bits = Int, uint64(d.n)
+		return
 	}
-	if b[from] == '-' {
-		from++
+	text := c.smallText(d)
+	if len(text) > floatDigits+1 {
+		*v = NumberValue(text)
+		return
 	}
-	for len(b)-from <= places {
-		b = slices.Insert(b, from, '0')
+	v.kind, v.places = Decimal, uint8(d.places)
+	v.bits, v.text = math.Float64bits(float64(d.n)/float64(powersOfTen[d.places])), text // as NumberValue would
+}
+
+// smallText writes a number that has a fraction, from its last digit to its first.
+func (c *calculator) smallText(d smallDecimal) []byte {
+	const most = len("-9.223372036854775808")
+	c.texts = slices.Grow(c.texts, most)
+	text := c.keep(c.texts[:len(c.texts)+most])
+	i, point := most, most-1-d.places
+	for n := uint64(max(d.n, -d.n)); n > 0 || i >= point; {
+		i--
+		if i == point {
+			text[i] = '.'
+			continue
+		}
+		text[i] = '0' + byte(n%10)
+		n /= 10
 	}
-	b = append(b, 0)
-	point := len(b) - 1 - places
-	copy(b[point+1:], b[point:])
-	b[point] = '.'
-	return b
+	if d.n < 0 {
+		i--
+		text[i] = '-'
+	}
+	return text[i:]
 }
 
 // exact reports whether d has at most 38 digits, with the zeros between them and the point.

@@ -143,7 +143,9 @@ func init() {
 
 // FunctionNames lists the functions that are called by name, sorted.
 func FunctionNames() []string {
-	operators := []string{"and", "or", "not", "is null", "is distinct from", "in", "like", "ilike", "case", "cast", "neg"}
+	operators := []string{
+		"and", "or", "not", "is null", "is distinct from", "in", "like", "ilike", "case", "cast", "neg",
+	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(functions)), func(name string) bool {
 		return name[0]-'a' >= 26 || slices.Contains(operators, name)
 	})

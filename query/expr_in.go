@@ -2,14 +2,18 @@ package query
 
 import "slices"
 
-// shortListMax is the length up to which a list of texts is searched faster than a map.
-const shortListMax = 8
+const (
+	shortListMax = 8  // the length up to which a list of texts is searched faster than a map
+	itemWork     = 16 // what comparing an item costs, in bytes that could have been read instead
+)
 
 // compileIn gives what an OR of equalities would, but counts an unusable value once.
 func compileIn(c *calculator, e *Expr) func() truth {
-	a, items, blamed := c.comparand(e.Args[0]), c.comparands(e.Args[1:]), culprit(e)
+	a := c.comparand(e.Args[0])
+	items := c.comparands(e.Args[1:])
+	blamed := culprit(e)
 	general := func(v *Value) truth {
-		c.looked += len(items)
+		c.looked += len(items) * itemWork
 		result, usable := isFalse, true
 		for _, item := range items {
 			w := item.get()
@@ -86,7 +90,9 @@ func newConstantSet(items []*comparand) *constantSet {
 			s.ints = append(s.ints, v.Int())
 		}
 	}
-	s.allInts, s.allNumbers, s.allTexts = len(s.ints) == count, len(s.numbers) == count, len(s.texts) == count
+	s.allInts = len(s.ints) == count
+	s.allNumbers = len(s.numbers) == count
+	s.allTexts = len(s.texts) == count
 	slices.Sort(s.ints)
 	slices.SortFunc(s.numbers, compareNumbers)
 	if len(s.texts) > shortListMax {

@@ -146,7 +146,9 @@ type replacer struct {
 }
 
 func (r *replacer) replace(c *calculator, args []Value) Value {
-	b, text, template := c.texts, args[0].text, args[2].text
+	b := c.texts
+	text := args[0].text
+	template := args[2].text
 	if !r.canExpand(template) || !c.spend(r.cost*len(text)) {
 		return unfit
 	}
@@ -156,14 +158,18 @@ func (r *replacer) replace(c *calculator, args []Value) Value {
 		for i := 0; i < len(template) && len(b) <= c.textsMax; i++ {
 			if template[i] != '\\' {
 				b = append(b, template[i])
-			} else if i++; template[i] == '\\' {
+				continue
+			}
+			i++
+			if template[i] == '\\' {
 				b = append(b, '\\')
 			} else {
 				b = append(b, submatch(text, match, int(template[i]-'0'))...)
 			}
 		}
 		copied = match[1]
-		if match = r.next(c, text, match); !c.spend(len(template)) {
+		match = r.next(c, text, match)
+		if !c.spend(len(template)) {
 			return unfit
 		}
 	}

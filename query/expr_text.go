@@ -68,7 +68,8 @@ func evalContains(c *calculator, args []Value) Value {
 			v = jsonValue(item)
 		}
 		same := c.same(&field, &v, &field, wanted)
-		if c.texts = c.texts[:mark]; same {
+		c.texts = c.texts[:mark]
+		if same {
 			return BoolValue(true)
 		}
 		if !c.spend(len(wanted.text)) {
@@ -139,7 +140,9 @@ func position(v Value) int64 { return max(math.MinInt32, min(v.Int(), math.MaxIn
 
 // evalSubstring counts a negative start from the end, and takes a negative length before the start.
 func evalSubstring(_ *calculator, args []Value) Value {
-	text, from, to := args[0].text, position(args[1])-1, int64(math.MaxInt64)
+	text := args[0].text
+	from := position(args[1]) - 1
+	to := int64(math.MaxInt64)
 	if from < -1 {
 		from += characters(text) + 1
 	}
@@ -166,14 +169,17 @@ func evalRight(_ *calculator, args []Value) Value {
 }
 
 func evalReplace(c *calculator, args []Value) Value {
-	b, text, old := c.texts, args[0].text, args[1].text
+	b := c.texts
+	text := args[0].text
+	old := args[1].text
 	if len(old) == 0 {
 		return StringValue(text)
 	}
 	for found := true; found && len(b) <= c.textsMax; {
 		var before []byte
 		before, text, found = bytes.Cut(text, old)
-		if b = append(b, before...); found {
+		b = append(b, before...)
+		if found {
 			b = append(b, args[2].text...)
 		}
 	}
@@ -189,7 +195,9 @@ func evalStrpos(_ *calculator, args []Value) Value {
 }
 
 func evalSplitPart(_ *calculator, args []Value) Value {
-	text, separator, n := args[0].text, args[1].text, position(args[2])
+	text := args[0].text
+	separator := args[1].text
+	n := position(args[2])
 	if len(separator) == 0 { // each character is a part
 		if n < 0 {
 			n += characters(text) + 1
@@ -211,8 +219,11 @@ func evalSplitPart(_ *calculator, args []Value) Value {
 
 func padder(left bool) evalFunc {
 	return func(c *calculator, args []Value) Value {
-		text, n, fill := args[0].text, position(args[1]), args[2].text
-		if n -= characters(text); n <= 0 {
+		text := args[0].text
+		n := position(args[1])
+		fill := args[2].text
+		n -= characters(text)
+		if n <= 0 {
 			return StringValue(text[:bytesOfFirst(text, position(args[1]))])
 		}
 		if len(fill) == 0 || n > int64(c.textsMax) {

@@ -40,7 +40,9 @@ func prepareDatePart(e *Expr) (evalFunc, error) {
 			parts[name+"s"] = part
 		}
 	}
-	parts["dow"], parts["doy"], parts["epoch"] = parts["dayofweek"], parts["dayofyear"], nil
+	parts["dow"] = parts["dayofweek"]
+	parts["doy"] = parts["dayofyear"]
+	parts["epoch"] = nil
 	part, err := namedBy(e, 0, "part", parts)
 	return func(c *calculator, args []Value) Value {
 		if part == nil {

@@ -54,7 +54,8 @@ func prepareFormat(e *Expr, refused string) ([]formatItem, error) {
 	var items []formatItem
 	for rest := formatShorthands.Replace(format); rest != ""; rest = rest[1:] {
 		item := formatItem{letter: rest[0], literal: true}
-		if specifier := rest; rest[0] == '%' {
+		specifier := rest
+		if rest[0] == '%' {
 			if rest, item.unpadded = strings.CutPrefix(rest[1:], "-"); rest != "" {
 				item.letter, item.literal = rest[0], rest[0] == '%'
 			}

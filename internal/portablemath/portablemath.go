@@ -118,7 +118,8 @@ func sin(x float64, quarters int64) pair {
 	r := single(x).add(product(-n, halfPi.hi)).add(product(-n, halfPi.lo)).add(product(-n, halfPiRest))
 	quarters += int64(n)
 	var s pair
-	if square := r.mul(r).neg(); quarters&1 == 0 {
+	square := r.mul(r).neg()
+	if quarters&1 == 0 {
 		s = polynomial(square, sinSeries).mul(r)
 	} else {
 		s = polynomial(square, cosSeries)

@@ -120,6 +120,7 @@ var arrows = map[string][]string{
 	},
 	"query": {
 		"internal/codec", "internal/jsonscan", "internal/strictjson", "internal/textfile", "internal/typo",
+		"internal/portablemath",
 	},
 	"query/schema":         {"query", "internal/jsonscan", "internal/textfile"},
 	"broker/internal/cron": {"internal/units"},
