@@ -3,6 +3,7 @@ package query
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"fmt"
 	"math"
 	"strconv"
@@ -39,6 +40,42 @@ func NumberValue(text []byte) Value {
 	// Both are exact as floats, so the quotient is rounded once.
 	f := float64(sign*n) / float64(powersOfTen[places])
 	return Value{kind: Decimal, places: uint8(places), bits: math.Float64bits(f), text: text}
+}
+
+// setShortNumber makes the zero Value v what NumberValue makes of b[from:], if that has no exponent and at most eight
+// bytes besides its sign. It converts them as one word, because the end of a loop over digits is hard to predict.
+func (v *Value) setShortNumber(b []byte, from int) bool {
+	const everyByte = 0x0101010101010101
+	size, sign := len(b)-from, int64(1)
+	if b[from] == '-' {
+		size, sign = size-1, -1
+	}
+	if size > 8 || len(b) < 8 {
+		return false
+	}
+	// The digits become 0 to 9, with the last in the highest byte. Then only a point has bit 4, and an e bit 6.
+	w := (binary.LittleEndian.Uint64(b[len(b)-8:]) ^ '0'*everyByte) & (math.MaxUint64 << ((64 - 8*size) & 63))
+	if w&(0x40*everyByte) != 0 {
+		return false
+	}
+	point := w >> 4 & everyByte
+	if point == 0 {
+		v.kind, v.bits = Int, uint64(sign*eightDigits(w))
+		return true
+	}
+	whole, fraction := w&(point-1), w&-(point<<8)
+	places := point * 0x0706050403020100 >> 56 // the product's highest byte is 7 less the point's index
+	f := float64(sign*eightDigits(whole<<8|fraction)) / float64(powersOfTen[places])
+	v.kind, v.places = Decimal, uint8(places)
+	v.bits, v.text = math.Float64bits(f), b[from:]
+	return true
+}
+
+// eightDigits converts a digit in each byte, the last in the highest. It joins pairs, then fours, then all.
+func eightDigits(w uint64) int64 {
+	w = w * (10<<8 + 1) >> 8 & 0x00ff00ff00ff00ff
+	w = w * (100<<16 + 1) >> 16 & 0x0000ffff0000ffff
+	return int64(w * (10000<<32 + 1) >> 32)
 }
 
 // longNumber is NumberValue for many digits or an exponent.

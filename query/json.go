@@ -14,7 +14,8 @@ func JSONFormat() Format { return jsonFormat{} }
 type jsonFormat struct{}
 
 func (jsonFormat) NewDecoder(paths []Path) Decoder {
-	return &jsonDecoder{root: NewPathTree(paths)}
+	root := NewPathTree(paths)
+	return &jsonDecoder{root: root, layout: jsonscan.NewLayout((*layoutField)(root))}
 }
 
 // jsonDecoder is the hottest code of a query: one pass validates the whole message, accepting what encoding/json
@@ -31,6 +32,8 @@ func (jsonFormat) NewDecoder(paths []Path) Decoder {
 // If a member occurs twice, the last one wins, as in encoding/json (see Finds). Invalid UTF-8 is compared as stored,
 // and rendered as U+FFFD.
 //
+// Most messages of a topic are alike but for their values. Those are not parsed, but compared with a jsonscan.Layout.
+//
 // Rejected, by measurement (docs/decisions/0013-json-on-the-query-path.md): libraries that look for one path at a time,
 // that build a tree first, or that do not validate what they skip.
 type jsonDecoder struct {
@@ -39,6 +42,9 @@ type jsonDecoder struct {
 	message []byte
 	finds   Finds
 	text    []byte // strings that had escapes
+
+	layout    *jsonscan.Layout
+	unmatched uint // valid messages
 }
 
 // Decode implements Decoder.
@@ -47,6 +53,9 @@ func (d *jsonDecoder) Decode(b []byte, dst []Value) error {
 	b = textfile.TrimBOM(b)
 	d.message, d.text = b, d.text[:0]
 	d.finds.Begin(dst)
+	if d.match(b, dst) {
+		return nil
+	}
 	i := d.value(b, jsonscan.SkipSpace(b, 0), d.root, 0)
 	if i = jsonscan.SkipSpace(b, i); i != len(b) {
 		if textfile.LooksWide(b) {
@@ -54,6 +63,7 @@ func (d *jsonDecoder) Decode(b []byte, dst []Value) error {
 		}
 		return fmt.Errorf("%w: not one JSON value", ErrUndecodable)
 	}
+	d.learn(b)
 	return nil
 }
 
