@@ -151,6 +151,8 @@ func appendSnappyBlock(dst, block []byte, end int) ([]byte, error) {
 		return nil, errLimit
 	}
 	dst = slices.Grow(dst, n)
-	_, err = snappy.Decode(dst[len(dst):len(dst)+n], block)
+	if out := dst[len(dst) : len(dst)+n]; !decodeFast(out, block) {
+		_, err = snappy.Decode(out, block)
+	}
 	return dst[:len(dst)+n], err
 }

@@ -108,13 +108,23 @@ func appendCopy(dst []byte, distance, size int) []byte {
 }
 
 // Decode expands a block of at most limit bytes. It overwrites buf if that has the capacity.
-func Decode(buf, block []byte, limit int) ([]byte, error) {
+func Decode(buf, block []byte, limit int) ([]byte, error) { return DecodeWith(nil, buf, block, limit) }
+
+// Shortcut decodes any number of valid elements of src to out[at:], but not the last one, and returns where it has
+// stopped in both. It may overwrite the rest of out.
+type Shortcut func(out []byte, at int, src []byte) (_ int, rest []byte)
+
+// DecodeWith is Decode, but decodes only the elements at which a shortcut stops.
+func DecodeWith(shortcut Shortcut, buf, block []byte, limit int) ([]byte, error) {
 	whole, n := binary.Uvarint(block)
 	if n <= 0 || n > binary.MaxVarintLen32 || whole > uint64(limit) || whole > ratioMax*uint64(len(block)) {
 		return nil, ErrCorrupt
 	}
 	out, at := slices.Grow(buf[:0], int(whole))[:whole], 0
 	for src := block[n:]; len(src) > 0; {
+		if shortcut != nil {
+			at, src = shortcut(out, at, src)
+		}
 		head, size, distance := element(src)
 		if head == 0 || size > len(out)-at || distance > at {
 			return nil, ErrCorrupt
