@@ -44,7 +44,8 @@ func randomJSON(r *rand.Rand, depth int) string {
 }
 
 func TestLayoutFindsWhatTheParserFinds(t *testing.T) {
-	paths, r, matched := parsePaths(t, layoutPaths...), rand.New(rand.NewPCG(1, 2)), 0
+	paths, r := parsePaths(t, layoutPaths...), rand.New(rand.NewPCG(1, 2))
+	matched := 0
 	d := JSONFormat().NewDecoder(paths).(*jsonDecoder)
 	const messages = 20_000
 	for range messages {

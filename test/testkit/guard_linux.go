@@ -12,7 +12,8 @@ func GuardedMemory(tb testing.TB, bytes int) []byte {
 	tb.Helper()
 	page := os.Getpagesize()
 	end := page + (bytes+page-1)/page*page
-	mem, err := syscall.Mmap(-1, 0, end+page, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE)
+	const readWrite = syscall.PROT_READ | syscall.PROT_WRITE
+	mem, err := syscall.Mmap(-1, 0, end+page, readWrite, syscall.MAP_ANON|syscall.MAP_PRIVATE)
 	if err != nil {
 		tb.Fatal(err)
 	}
