@@ -12,7 +12,7 @@ import (
 type group struct {
 	key   arenaSpan // canonical encoding
 	root  int32     // of its cells
-	place int32     // in the heap, or none
+	place int32     // in the heap, or none; in the queue, see queueLink
 	shown int32     // bytes of its text in an aggregate; of batch runs only
 
 	// Its window that closes first.
@@ -39,16 +39,20 @@ type aggregation struct {
 	cells   cellStore
 	closing paged[int32]
 
+	queueHead, queueTail int32 // see next; the head is none if it is empty
+	nextID               int32 // the group of the next row, or none
+
 	key []byte // of the group at hand
 	// per measure: the long value at hand in memory of its own, shared by windows and by the measures of one field
 	clones      []Value
 	resultTexts [][]byte // per measure: the digits of its last result
 
-	formerKey []byte
-	digits    []byte // of the decimal at hand
-	canonical canonicalizer
-	near      []int32 // the cells that the closing window may have, in the order of their tree
-	ofRow     []int32 // those that it has
+	formerKey  []byte
+	shownGroup []byte
+	digits     []byte // of the decimal at hand
+	canonical  canonicalizer
+	near       []int32 // the cells that the closing window may have, in the order of their tree
+	ofRow      []int32 // those that it has
 
 	lastRestored int32 // the cell whose members Load reads next
 
@@ -74,7 +78,7 @@ const (
 
 func newAggregation(q *Query) *aggregation {
 	a := &aggregation{
-		q: q, horizon: math.MinInt64, cellShown: shownCellBytes,
+		q: q, horizon: math.MinInt64, cellShown: shownCellBytes, queueHead: none, nextID: none,
 		groups: newKeyTable[group](), clones: make([]Value, len(q.measures)),
 		resultTexts: make([][]byte, len(q.measures)),
 	}
@@ -127,7 +131,12 @@ func (a *aggregation) add(values []Value, ts int64) (late bool) {
 	}
 	switch w := &a.q.window; {
 	case w.none():
-		a.accumulate(a.cellOf(a.groupOf(a.key), 0, 0), values)
+		id := a.groupOf(a.key)
+		c := a.groups.at(id).root // its only cell
+		if c == none {
+			c = a.newCell(id, 0, 0)
+		}
+		a.accumulate(c, values)
 		return false
 	case w.sessions():
 		return a.addToSession(values, ts)
@@ -209,13 +218,14 @@ func (a *aggregation) groupOf(key []byte) int32 {
 		return id
 	}
 	if a.keys.isFragmented() {
-		for i := range a.closing.len {
-			a.keys.move(&a.groups.at(*a.closing.at(i)).key)
+		for id := a.groupAfter(none); id != none; id = a.groupAfter(id) {
+			a.keys.move(&a.groups.at(id).key)
 		}
 	}
 	g := group{key: a.keys.keep(key), root: none, place: none}
 	if !a.continuous && !a.fromSQL {
-		g.shown = int32(min(len(a.q.appendGroup(nil, key)), math.MaxInt32))
+		a.shownGroup = a.q.appendGroup(a.shownGroup[:0], key)
+		g.shown = int32(min(len(a.shownGroup), math.MaxInt32))
 	}
 	return a.groups.add(hash, g)
 }
@@ -229,9 +239,13 @@ func (a *aggregation) cellOf(id int32, first, last int64) int32 {
 }
 
 func (a *aggregation) findCell(id int32, first, last int64) int32 {
-	c := a.cells.seek(a.groups.at(id).root, first, last)
-	if c == none || a.cells.at(c).first != first || a.cells.at(c).last != last {
-		return none
+	c := a.groups.at(id).root
+	for c != none {
+		at := a.cells.at(c)
+		if at.first == first && at.last == last {
+			break
+		}
+		c = at.child[at.side(first, last)]
 	}
 	return c
 }
@@ -255,7 +269,8 @@ func (a *aggregation) dropCell(g *group, c int32) {
 func (a *aggregation) accumulate(c int32, values []Value) {
 	s := &a.cells
 	for i := range s.columns {
-		switch m, col := &a.q.measures[i], &s.columns[i]; col.op {
+		m, col := &a.q.measures[i], &s.columns[i]
+		switch col.op {
 		case measureCount:
 			if m.place >= 0 && values[m.place].kind <= Null {
 				continue
@@ -277,7 +292,8 @@ func (a *aggregation) accumulate(c int32, values []Value) {
 				t.add(v)
 			}
 		case measureMin, measureMax:
-			if v, e := &values[m.place], col.extremes.at(c); v.kind > Null && e.improves(col.op, v) {
+			v, e := &values[m.place], col.extremes.at(c)
+			if v.kind > Null && e.improves(col.op, v) {
 				s.setExtreme(e, extreme{a.keep(*v, e.best.text, i), a.arrivals})
 			}
 		default:
@@ -373,6 +389,13 @@ func (a *aggregation) result(cells []int32, measure int) (v Value, fits bool) {
 	if col := a.cells.columns[measure].collector; col != nil {
 		return col.result(cells, &a.q.measures[measure]), true
 	}
+	if col := &a.cells.columns[measure]; col.op == measureCount {
+		var n uint64
+		for _, c := range cells {
+			n += *col.counts.at(c)
+		}
+		return UintValue(n), true
+	}
 	sum := a.merged(cells, measure)
 	return sum.result(a.q.measures[measure].op, &a.resultTexts[measure])
 }
@@ -403,8 +426,8 @@ func (a *aggregation) shrunk() *aggregation {
 	}
 	b := a.emptied()
 	var sum accumulator
-	for place := range a.closing.len {
-		g := a.groups.at(*a.closing.at(place))
+	for from := a.groupAfter(none); from != none; from = a.groupAfter(from) {
+		g := a.groups.at(from)
 		id := b.groupOf(a.keys.get(g.key))
 		for c := a.cells.head(g.root); c != none; c = a.cells.after(g.root, c) {
 			to := b.newCell(id, a.cells.at(c).first, a.cells.at(c).last)

@@ -66,3 +66,18 @@ func BenchmarkClosing(b *testing.B) {
 		}
 	})
 }
+
+// A group is in the heap for its first hopping window only.
+func TestGroupsAreSortedOnce(t *testing.T) {
+	a := countAndSum(window{size: 5, advance: 1})
+	a.continuous = true
+	for _, row := range benchGroups("text", 1000) {
+		a.add(row[:], 10)
+	}
+	if rows := takeRows(a, 11); len(rows) != 1000 || a.closing.len != 0 {
+		t.Errorf("after %d rows, the heap has %d groups", len(rows), a.closing.len)
+	}
+	if rows := takeRows(a, 20); len(rows) != 4000 || a.groups.count != 0 {
+		t.Errorf("after %d more rows, %d groups are left", len(rows), a.groups.count)
+	}
+}

@@ -135,7 +135,8 @@ func modelWindows(w *window, table [][]Value) map[string][][]Value {
 				rows[name] = append(rows[name], values)
 			}
 		}
-		if all := times[string(key)]; w.sessions() {
+		if w.sessions() {
+			all := times[string(key)]
 			first := slices.Index(all, ts)
 			last := first
 			for first > 0 && all[first]-all[first-1] < w.size {

@@ -97,7 +97,8 @@ func (s *rankedValues) shrink() { s.digits = nil }
 //	has_value u8 | and with it: rank value | shown value | arrival uvarint
 func (s *rankedValues) appendState(b []byte, c int32) []byte {
 	at := s.cells.at(c)
-	if b = appendBool(b, at.rank.kind != Missing); at.rank.kind == Missing {
+	b = appendBool(b, at.rank.kind != Missing)
+	if at.rank.kind == Missing {
 		return b
 	}
 	return binary.AppendUvarint(appendValue(appendValue(b, at.rank), at.shown), at.arrival)

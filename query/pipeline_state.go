@@ -66,8 +66,8 @@ func (a *aggregation) appendCells(b []byte) []byte {
 		cell int32
 	}
 	s, all := &a.cells, make([]keyed, 0, a.cells.count)
-	for place := range a.closing.len {
-		g := a.groups.at(*a.closing.at(place))
+	for id := a.groupAfter(none); id != none; id = a.groupAfter(id) {
+		g := a.groups.at(id)
 		for c := s.head(g.root); c != none; c = s.after(g.root, c) {
 			all = append(all, keyed{a.keys.get(g.key), c})
 		}
@@ -193,17 +193,20 @@ func (a *aggregation) canHave(id int32, first, last int64) bool {
 
 // Save implements Operator. docs/FORMAT.md has the format.
 //
-// Groups are in the order of the heap, so that loading them moves none.
+// Groups are in the order of the queue and the heap, so that loading them moves few.
 func (o *queryOperator) Save() func([]byte, int) ([]byte, bool) {
 	a, begun := o.groups, false
-	place, c := int32(0), none // the next cell; none: the first of the group in that place
+	id, c := none, none        // the next cell; none: the first of that group
 	var members unsavedMembers // of the cell before
 	return func(b []byte, bytes int) ([]byte, bool) {
 		from := len(b)
 		if !begun {
 			b, begun = o.appendHead(b), true
+			if a != nil {
+				id = a.groupAfter(none)
+			}
 		}
-		for a != nil && (place < a.closing.len || len(members) > 0) {
+		for id != none || len(members) > 0 {
 			if len(b)-from >= max(bytes, 1) {
 				return b, false
 			}
@@ -211,7 +214,7 @@ func (o *queryOperator) Save() func([]byte, int) ([]byte, bool) {
 				b = members.appendNext(b)
 				continue
 			}
-			g := a.groups.at(*a.closing.at(place))
+			g := a.groups.at(id)
 			if c == none {
 				c = a.cells.head(g.root)
 				b = append(binary.AppendUvarint(b, uint64(g.key.n)+1), a.keys.get(g.key)...)
@@ -220,7 +223,7 @@ func (o *queryOperator) Save() func([]byte, int) ([]byte, bool) {
 			}
 			b, members = a.appendCell(b, c), a.cells.membersOf(c)
 			if c = a.cells.after(g.root, c); c == none {
-				place++
+				id = a.groupAfter(id)
 			}
 		}
 		return b, true

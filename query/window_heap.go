@@ -2,6 +2,7 @@ package query
 
 import (
 	"bytes"
+	"encoding/binary"
 
 	"ayder/internal/codec"
 )
@@ -10,11 +11,45 @@ import (
 //
 // The heap orders groups as their rows are ordered, so a million windows that end together close one by one, with no
 // list of them to be made and sorted.
+//
+// Groups that move on to their next hopping window do so in the order of their rows. They wait in a queue beside the
+// heap, so a group is sorted once, however many windows it is in.
 func (a *aggregation) next() *group {
-	if a.closing.len == 0 {
+	if a.nextID == none {
 		return nil
 	}
-	return a.groups.at(*a.closing.at(0))
+	return a.groups.at(a.nextID)
+}
+
+// findNext sets nextID.
+func (a *aggregation) findNext() {
+	a.nextID = a.queueHead
+	if a.closing.len == 0 {
+		return
+	}
+	if top := *a.closing.at(0); a.queueHead == none || a.closesBefore(a.groups.at(top), a.groups.at(a.queueHead)) {
+		a.nextID = top
+	}
+}
+
+// queueLink turns the id of the next group in the queue, or none, into a group's place, and back.
+func queueLink(n int32) int32 { return -3 - n }
+
+func (g *group) isQueued() bool { return g.place < none }
+
+// groupAfter goes through the groups that are scheduled: those of the queue, which mostly close first, then those of
+// the heap. It begins and ends with none.
+func (a *aggregation) groupAfter(id int32) int32 {
+	queued, place := a.queueHead, int32(0)
+	if id != none && a.groups.at(id).isQueued() {
+		queued = queueLink(a.groups.at(id).place)
+	} else if id != none {
+		queued, place = none, a.groups.at(id).place+1
+	}
+	if queued != none || place == a.closing.len {
+		return queued
+	}
+	return *a.closing.at(place)
 }
 
 // closesBefore orders rows by the window's end (not in a batch run), its start, and the group's values.
@@ -26,7 +61,11 @@ func (a *aggregation) closesBefore(g, h *group) bool {
 		return g.start < h.start
 	}
 	x, y := a.keys.get(g.key), a.keys.get(h.key)
-	if s, t := leadingText(x), leadingText(y); s != nil && t != nil {
+	if len(x) > 8 && len(y) > 8 && Kind(x[0]) == Int && Kind(y[0]) == Int {
+		if m, n := binary.LittleEndian.Uint64(x[1:]), binary.LittleEndian.Uint64(y[1:]); m != n {
+			return int64(m) < int64(n)
+		}
+	} else if s, t := leadingText(x), leadingText(y); s != nil && t != nil {
 		if order := orderTexts(s, t); order != 0 {
 			return order < 0
 		}
@@ -72,13 +111,58 @@ func (a *aggregation) scheduleAt(id, c int32) {
 	if w.sessions() {
 		end = at.last + w.size
 	}
-	if g.place == none {
-		g.place = a.closing.push(id)
-	} else if start == g.start && end == g.end {
+	if g.place != none && start == g.start && end == g.end {
 		return
 	}
+	for g.isQueued() { // rare: the watermark was taken back, and the group gets a window that it has had
+		a.push(a.dequeue())
+	}
 	g.start, g.end = start, end
-	a.sift(id, g.place)
+	if g.place == none {
+		a.push(id)
+	} else {
+		a.sift(id, g.place)
+	}
+	a.findNext()
+}
+
+func (a *aggregation) push(id int32) { a.sift(id, a.closing.push(id)) }
+
+// moveOn schedules a group that has been taken out for the hopping window after the one that it had.
+func (a *aggregation) moveOn(id int32) {
+	g := a.groups.at(id)
+	g.start += a.q.window.advance
+	g.end += a.q.window.advance
+	switch {
+	case a.queueHead == none:
+		a.queueHead = id
+	case a.closesBefore(a.groups.at(a.queueTail), g):
+		a.groups.at(a.queueTail).place = queueLink(id)
+	default:
+		a.push(id)
+		return
+	}
+	a.queueTail, g.place = id, queueLink(none)
+}
+
+func (a *aggregation) dequeue() int32 {
+	id := a.queueHead
+	g := a.groups.at(id)
+	a.queueHead, g.place = queueLink(g.place), none
+	return id
+}
+
+// takeNext takes the group of the next row out of the queue or the heap.
+func (a *aggregation) takeNext() int32 {
+	id := a.nextID
+	if id == a.queueHead {
+		return a.dequeue()
+	}
+	if last := a.closing.pop(); last != id {
+		a.sift(last, 0)
+	}
+	a.groups.at(id).place = none
+	return id
 }
 
 // sift puts a group into the heap, at a vacant place or above or below it.
@@ -131,9 +215,9 @@ func (a *aggregation) cellsOfNext() []int32 {
 // next in the tree's order, so a window of a thousand cells needs no search for each.
 func (a *aggregation) closeNext() {
 	s, w := &a.cells, &a.q.window
-	id := *a.closing.at(0)
+	id := a.takeNext()
 	g := a.groups.at(id)
-	shared := none // a cell of the window after this one
+	shared := false // with the window after this one
 	for i, c := range a.near {
 		at, next := s.at(c), a.near[min(i+1, len(a.near)-1)]
 		switch {
@@ -142,23 +226,20 @@ func (a *aggregation) closeNext() {
 			a.dropCell(g, c)
 		case s.at(next).first == at.first+w.advance && s.at(next).last == at.last:
 			a.mergeCells(g, next, c)
-			shared = next
+			shared = true
 		default:
 			s.setRange(at, at.first+w.advance, at.last)
-			shared = c
+			shared = true
 		}
 	}
-	if shared != none {
-		a.scheduleAt(id, shared)
-		return
-	}
-	if g.root != none {
+	switch {
+	case shared:
+		a.moveOn(id)
+	case g.root != none:
 		a.schedule(id)
-		return
+	default:
+		a.keys.release(g.key)
+		a.groups.remove(id)
 	}
-	a.keys.release(g.key)
-	a.groups.remove(id)
-	if last := a.closing.pop(); last != id {
-		a.sift(last, 0)
-	}
+	a.findNext()
 }
