@@ -117,7 +117,9 @@ func (s *scratch) parseQuery(a *args, query []byte, allowed paramSet) error {
 			p = paramOf(name)
 		}
 		if !allowed.has(p) {
-			return wire.ErrUnknownParam.With("unknown query parameter %q", name)
+			if p = allowed.named(name); p == pUnknown {
+				return wire.ErrUnknownParam.With("unknown query parameter %q", name)
+			}
 		}
 		repeated := a.has(p) && !a.mayRepeat(p)
 		a.set.add(p)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"ayder/api/plain"
 	"ayder/api/proxy"
 	"ayder/api/wire"
 	"ayder/broker"
@@ -70,7 +71,9 @@ func newAuditedCall(x *exchange, vars [][]byte) *auditedCall {
 			a.Names = append(a.Names, audit.Field{Name: name, Value: string(formText(v))})
 		}
 	}
-	if len(x.body) <= inlineSettingsBytes {
+	if x.statement != nil {
+		a.Settings = x.statement.AuditSettings()
+	} else if len(x.body) <= inlineSettingsBytes {
 		a.Settings = audit.Settings(x.body)
 	} else {
 		a.Settings = audit.Unread(x.body)
@@ -80,9 +83,18 @@ func newAuditedCall(x *exchange, vars [][]byte) *auditedCall {
 
 func asItIs(text string) string { return text }
 
-// largeSettings returns those of an audited request whose body was too large for the loop. It runs on a goroutine.
+// largeSettings returns those of an audited request whose body was too much for the loop. It runs on a goroutine.
 func (x detachedRequest) largeSettings() []audit.Field {
-	if !x.route.is(audited) || len(x.body) <= inlineSettingsBytes || len(x.body) > wire.TextBytesMax {
+	switch {
+	case !x.route.is(audited) || x.statement != nil || len(x.body) > wire.TextBytesMax:
+		return nil
+	case x.route.is(namesInBody) && definesPipeline(x.route.path):
+		settings := audit.Settings(x.body)
+		for _, f := range plain.StatementInDefinition(x.body).AuditSettings() {
+			settings = append(settings, audit.Field{Name: "sql." + f.Name, Value: f.Value})
+		}
+		return settings
+	case len(x.body) <= inlineSettingsBytes:
 		return nil
 	}
 	return audit.Settings(x.body)

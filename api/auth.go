@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"time"
 
+	"ayder/api/plain"
 	"ayder/api/routing"
 	"ayder/api/wire"
 	"ayder/broker/problem"
@@ -173,6 +174,7 @@ func (c *conn) recheck(head []byte) error {
 // resolveAgain is for the connection's last request.
 func (c *conn) resolveAgain(head []byte) (*exchange, error) {
 	x := &exchange{meta: meta{token: c.memory.token}, conn: c, head: head, owned: true}
+	x.statement = new(plain.Statement) // of SQL, only a query waits or streams
 	c.loop.decode(x)
 	return x, c.loop.resolve(x)
 }

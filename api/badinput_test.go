@@ -109,7 +109,7 @@ func (f *fixture) refusal(what string, status int, text []byte, h http.Header) r
 		if !slices.Contains([]string{
 			"ok", "error", "message", "docs", "earliest_offset", "next_offset", "leader", "committed", "acked_nodes",
 			"leader_url",
-			"current", "rejoin", "stale", "count", "index", "resets",
+			"current", "rejoin", "stale", "count", "index", "resets", "line", "column",
 		}, name) {
 			f.t.Errorf("%s: member %q in %s", what, name, text)
 		}
@@ -131,6 +131,7 @@ var goodBodies = map[string]string{
 	"/broker/topics/{topic}/produce":        "v",
 	"/broker/topics/{topic}/produce-ndjson": "1\n",
 	"/broker/search":                        `{"topic":"t"}`,
+	"/broker/sql":                           `{"sql":"SELECT * FROM t"}`,
 	"/broker/query":                         `{"source":{"topic":"t"}}`,
 	"/broker/join": `{"left":{"topic":"t"},"right":{"topic":"t"},` +
 		`"on":{"left_key":"n","right_key":"n"}}`,
@@ -318,6 +319,7 @@ var badValues = map[string][]string{
 	"check":           {"", "2", "yes"},
 	"totals":          {"", "2", "yes"},
 	"local":           {"", "2", "yes"},
+	"partial":         {"", "2", "yes"},
 	"watch":           {"", "2", "yes"},
 	"token":           {"", strings.Repeat("t", 129)},
 	"cursor":          {""},

@@ -67,6 +67,9 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 	if x.route.is(safe) {
 		r.Puller = string(x.req.Lookup("ayder-link"))
 	}
+	if r.Statement = x.statement; r.Statement != nil && r.RowsAreBare() {
+		c.lines = false
+	}
 	if x.route.is(registry) {
 		agent := x.req.Lookup("user-agent")
 		r.FromGo = bytes.HasPrefix(agent, []byte("Go-http-client/")) || bytes.HasPrefix(agent, []byte("franz-go"))

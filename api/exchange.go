@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"ayder/api/ndjson"
+	"ayder/api/plain"
 	"ayder/api/wire"
 	"ayder/broker"
 	"ayder/broker/problem"
@@ -41,19 +42,20 @@ type exchange struct {
 
 // progress is the state that a request keeps across reruns.
 type progress struct {
-	inflated bool           // body is no longer compressed
-	fresh    freshness      // of a read
-	pin      record.Stream  // the partition that a produce was given, or that a commit has passed the fence for
-	lines    ndjson.Lines   // of its body, once that was checked
-	keys     *foundKeys     // what key_from and idempotency_key_from have found
-	cloud    *cloudCall     // its events, if they were read off the loop
-	stored   *placement     // where its messages are, once some of a splitBatch are stored
-	atomic   *broker.Atomic // its body, once that was read
-	hasTurn  bool           // atomic has one
-	named    *bodyNames     // what any other body names, once that was read
-	wait     waitState
-	poll     *memberPoll
-	durable  durableProgress
+	inflated  bool             // body is no longer compressed
+	fresh     freshness        // of a read
+	pin       record.Stream    // the partition that a produce was given, or that a commit has passed the fence for
+	lines     ndjson.Lines     // of its body, once that was checked
+	keys      *foundKeys       // what key_from and idempotency_key_from have found
+	cloud     *cloudCall       // its events, if they were read off the loop
+	stored    *placement       // where its messages are, once some of a splitBatch are stored
+	atomic    *broker.Atomic   // its body, once that was read
+	hasTurn   bool             // atomic has one
+	named     *bodyNames       // what any other body names, once that was read
+	statement *plain.Statement // in its body, once that was read
+	wait      waitState
+	poll      *memberPoll
+	durable   durableProgress
 
 	compressed    *compressedLines // once a worker has tried to compress lines
 	envelopeClaim *budget.Claim    // its connection's, which releases it at the latest
@@ -176,6 +178,11 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 		}
 		if r := &x.wait.routing; r.fromEnd && x.args.waitMs > 0 && l.behindFor(x) { // this node's end is not the log's
 			r.leaderOnly = true
+		}
+	}
+	if x.route.is(hasStatement) {
+		if err := l.readStatement(x); err != nil {
+			return nil, err
 		}
 	}
 	x.Consistent = x.args.has(pConsistency) || x.wait.routing.leaderOnly || l.server.tooOldFor(x)
@@ -360,6 +367,8 @@ func (l *loop) resolve(x *exchange) (err error) {
 		r = test
 	case r == nil:
 		return l.noMethod(x, n)
+	case r.is(hasStatement):
+		r = x.statementRoute(r)
 	case l.server.options.LikeC:
 		r = x.routeLikeC(r)
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"ayder/api/plain"
 	"ayder/api/proxy"
 	"ayder/api/routing"
 	"ayder/api/wire"
@@ -215,7 +216,7 @@ func (l *loop) readNames(x *exchange) (reply, error) {
 			return r, err
 		}
 		return l.readAtomic(x)
-	case len(x.body) <= inlineNamesBytes:
+	case len(x.body) <= inlineNamesBytes && !definesPipeline(path):
 		x.named = namesIn(path, x.body)
 	case len(x.body) <= x.route.textBytesMax() && wire.CheckItems(x.body) == nil: // every cluster refuses a larger one
 		return l.prepare(x, func(k detachedRequest) error {
@@ -225,6 +226,9 @@ func (l *loop) readNames(x *exchange) (reply, error) {
 	}
 	return reply{}, nil
 }
+
+// definesPipeline reports whether a body that names topics may have SQL, which is never parsed on a loop.
+func definesPipeline(path string) bool { return strings.HasPrefix(path, "/broker/pipelines") }
 
 // namesIn knows every field in which a command names a topic; a test holds it to docs/openapi.yaml. It is lenient,
 // because what is wrong with a body is for the handler in its own cluster to say.
@@ -241,25 +245,30 @@ func namesIn(path string, body []byte) *bodyNames {
 		DeadLetterTopic string `json:"dead_letter_topic"`
 	}
 	_ = json.Unmarshal(textfile.TrimBOM(body), &q)
-	found := &bodyNames{patterns: []string{q.Pattern}}
-	if path == "/broker/pipelines" {
-		found.pipeline = q.Name
-	}
-	if strings.HasPrefix(path, "/broker/pipelines") { // the name is no topic's
+	all, patterns, pipeline := q.Topics, []string{q.Pattern}, ""
+	if definesPipeline(path) { // the name is no topic's
+		topics, globs, stated := plain.StatementInDefinition(body).Names()
+		all, patterns = slices.Concat(all, topics, []string{q.DeadLetterTopic}), append(patterns, globs...)
+		if path == "/broker/pipelines" {
+			pipeline = cmp.Or(q.Name, stated)
+		}
 		q.Name = ""
-		q.Topics = append(q.Topics, q.DeadLetterTopic)
 	}
-	all := append(q.Topics, q.Name, q.Topic)
+	all = append(all, q.Name, q.Topic)
 	for _, o := range q.Offsets {
 		all = append(all, o.Topic)
 	}
 	for _, s := range []sources{q.sources, q.Query, q.Join} {
 		all = append(all, s.Source.Topic, s.Left.Topic, s.Right.Topic)
-		found.patterns = append(found.patterns, s.Source.Pattern, s.Left.Pattern, s.Right.Pattern)
+		patterns = append(patterns, s.Source.Pattern, s.Left.Pattern, s.Right.Pattern)
 	}
 	all = append(all, cmp.Or(q.Push, q.Into, q.Pull)) // of a link, only the end that is not its remote's
-	all = slices.DeleteFunc(all, func(topic string) bool { return !engine.ValidName(topic) })
-	found.patterns = slices.DeleteFunc(found.patterns, func(glob string) bool { return glob == "" })
-	found.topics = slices.Clone(slices.Compact(all))
-	return found
+	return newBodyNames(all, patterns, pipeline)
+}
+
+// newBodyNames leaves out the empty and the invalid.
+func newBodyNames(topics, patterns []string, pipeline string) *bodyNames {
+	topics = slices.DeleteFunc(topics, func(topic string) bool { return !engine.ValidName(topic) })
+	patterns = slices.DeleteFunc(patterns, func(glob string) bool { return glob == "" })
+	return &bodyNames{slices.Clone(slices.Compact(topics)), pipeline, patterns}
 }

@@ -61,8 +61,8 @@ func TestNamesInKnowsEveryFieldThatNamesATopic(t *testing.T) {
 	decodeDocument(t, &d)
 	f := newFixture(t, "auto")
 	for _, r := range routes {
-		if slices.Contains(r.vars, "topic") || r.path == "/broker/atomic" { // routed by its path, or by its own decoder
-			continue
+		if slices.Contains(r.vars, "topic") || r.path == "/broker/atomic" || r.is(hasStatement) {
+			continue // it is routed by its path, or by its own decoder
 		}
 		method := r.method.String()
 		schema := d.Paths[r.path][strings.ToLower(method)].RequestBody.Content["application/json"].Schema

@@ -112,6 +112,8 @@ const (
 	pGC
 	pAge
 	pStep
+	pRowFormat
+	pPartial
 
 	paramCount
 )
@@ -239,6 +241,10 @@ var paramTable = [paramCount]struct {
 	pStep:        {"step", asAge()},
 
 	pIgnoreFullDisk: {"ignore_full_disk", asBool(nil)},
+
+	// Of SQL.
+	pRowFormat: {"format", as("json, ndjson, csv or spreadsheet", isRowFormat)},
+	pPartial:   {"partial", asBool(nil)},
 }
 
 // paramName is one spelling of a parameter.
@@ -270,6 +276,16 @@ func paramOf(name []byte) param {
 	}
 	if _, ok := cursorOf(name); ok {
 		return pCursorOf
+	}
+	return pUnknown
+}
+
+// named is paramOf for a route that takes the parameters of s. A name may mean different things on different routes.
+func (s *paramSet) named(name []byte) param {
+	for i := 0; len(name) > 0 && i < len(paramsByInitial[name[0]]); i++ {
+		if known := &paramsByInitial[name[0]][i]; known.name == string(name) && s.has(known.param) {
+			return known.param
+		}
 	}
 	return pUnknown
 }

@@ -173,6 +173,8 @@ func isJobState(_ *args, v []byte) bool {
 	return string(v) == engine.Leased || string(v) == engine.Delayed || string(v) == engine.Dead
 }
 
+func isRowFormat(_ *args, v []byte) bool { return plain.IsRowFormat(string(v)) }
+
 // asAge has no upper limit, because the response says which time it covers.
 func asAge() paramForm {
 	return as("a time above 0, in milliseconds or with "+units.DurationUnits, func(_ *args, v []byte) bool {

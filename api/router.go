@@ -31,6 +31,7 @@ func init() {
 	}
 	routeNames = append(routeNames, "other")
 	cRoutes = compileLikeC(routes)
+	compileStatementRoutes(routes)
 }
 
 // Routes names the server's calls, such as "GET /health", by their numbers in metrics and timings. The last is "other".

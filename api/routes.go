@@ -102,6 +102,8 @@ func dataRoutes() []route {
 		offLoop("POST /broker/groups/{group}/join", plain.JoinGroup, read, coordinated, noParams,
 			keepsAlive, namesInBody),
 		offLoop("POST /broker/groups/{group}/leave", plain.LeaveGroup, read, coordinated, noParams, keepsAlive),
+		offLoop("POST /broker/sql", plain.SQL, read, localOrConfirmed,
+			accepts(pTimeout, pConsistency, pRowFormat, pPartial), safe, namesInBody, hasStatement),
 		offLoop("POST /broker/query", plain.Query, read, localOrConfirmed,
 			accepts(pTimeout, pConsistency), safe, namesInBody, listsOffsets),
 		offLoop("POST /broker/join", plain.Join, read, localOrConfirmed,
@@ -321,6 +323,7 @@ const (
 	listsOffsets                            // its body has the offsets of a group or a pattern
 	webPage                                 // it ignores its query, to which mail programs and login proxies add
 	namesInBody                             // its body names topics, which decide its cluster (forward_cluster.go)
+	hasStatement                            // its body is SQL, which decides its role and access (statement.go)
 	anyGroup                                // the name of its group has no say in that
 	optionalGroup                           // it only reads, so a group that the token may not use counts as none
 	audited                                 // it leaves an audit line; compile sets this by needsAudit

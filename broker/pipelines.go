@@ -12,7 +12,6 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/auth"
-	"ayder/query"
 	"ayder/raftlog"
 )
 
@@ -29,6 +28,9 @@ func (c *Call) CreatePipeline(name string, d eval.Definition) (id uint32, create
 	}
 	if err != nil {
 		return 0, false, err
+	}
+	if have := c.broker.Engine().Pipeline([]byte(name)); have != nil && plan.Respells(have.Spec().Text) {
+		spec.Text = have.Spec().Text
 	}
 	err = c.write(Catalogue, func(l *Loop) (command, error) {
 		change, isNew, err := c.createPipeline(l, plan, spec)
@@ -226,16 +228,16 @@ func (r *Request) checkPipeline(name string, p *engine.Pipeline) error {
 
 func (r *Request) canAccessPipeline(p *engine.Pipeline) bool {
 	inputs, output := r.pipelineRoles()
-	plan, err := eval.ReadPlan(p.Spec().Text)
-	if err != nil || !output.CanAccessAll(plan.Outputs()) {
+	writes, reads, ok := eval.ReadNames(p.Spec().Text)
+	if !ok || !output.CanAccessAll(writes) {
 		return false
 	}
-	for i, s := range plan.Sources() {
-		if !inputs.Reach().hasInput(s.Topic, p.Spec().Inputs[i].Pattern) {
+	for i, in := range p.Spec().Inputs {
+		if !inputs.Reach().hasInput(reads[i], in.Pattern) {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(plan.Lookups(), func(s *query.Source) bool { return !inputs.CanAccess(s.Topic) })
+	return inputs.CanAccessAll(reads[len(p.Spec().Inputs):]) // its lookups
 }
 
 // Pipelines are those whose topics the token can access, by name. They lack the lists of partitions and topics, which

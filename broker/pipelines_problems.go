@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"ayder/broker/eval"
 	"ayder/engine"
 	"ayder/netpoll"
 )
@@ -99,6 +100,19 @@ func (c *Call) UnauthorizedPipelines() []*engine.Pipeline {
 	tokens := c.Scope.Successors(time.UnixMilli(int64(c.broker.DateMs(c.broker.NowMs()))))
 	return slices.DeleteFunc(all, func(p *engine.Pipeline) bool {
 		denied := func(in engine.PipelineInput) bool { return !creatorCanRead(e, tokens, p.Spec().Creator, &in) }
-		return !slices.ContainsFunc(p.Spec().Inputs, denied) || !c.CanSee(p)
+		return !slices.ContainsFunc(withLookups(e, p.Spec()), denied) || !c.CanSee(p)
 	})
+}
+
+// withLookups returns the inputs of a pipeline, and one for each topic that it looks up.
+func withLookups(e *engine.Engine, spec *engine.PipelineSpec) []engine.PipelineInput {
+	all := slices.Clone(spec.Inputs)
+	if _, reads, ok := eval.ReadNames(spec.Text); ok { // or else it does not run
+		for _, name := range reads[len(all):] {
+			if t := e.Topic([]byte(name)); t != nil {
+				all = append(all, engine.PipelineInput{Topic: t.ID()})
+			}
+		}
+	}
+	return all
 }

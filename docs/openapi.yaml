@@ -393,6 +393,64 @@ paths:
         '304': {description: The page matches `If-None-Match`. Every page with messages has an `ETag`}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
+  /broker/sql:
+    post:
+      operationId: sql
+      tags: [queries]
+      summary: Run a SQL statement
+      description: |
+        The body is one statement as plain text, whatever its `Content-Type`, or JSON if it begins with `{`. An error in the
+        statement has its `line` and `column`.
+
+        A `SELECT` needs the `read` role for its tables, and has the limits of `/broker/query`. Check `truncated` and `warnings`.
+        A table without a format takes each message as JSON, or as what its Confluent header names.
+
+        `CREATE PIPELINE`, `CREATE OR REPLACE PIPELINE` and `DROP PIPELINE` need the roles of the calls under `/broker/pipelines`,
+        and get their responses, always in JSON. The leader serves them, they are audited, and the method must be `POST`.
+      x-role: read
+      parameters:
+        - name: format
+          in: query
+          description: |
+            `ndjson` has one row to a line. `csv` follows RFC 4180: a null is an empty field, an empty text is `""`, and an object
+            or array is its JSON. `spreadsheet` is CSV with a byte order mark, and with `'` before any text that would be taken
+            for a formula. `Accept: text/csv` selects `csv` too. `Accept: application/x-ndjson` asks for lines of progress before
+            a result in `json`
+          schema: {enum: [json, ndjson, csv, spreadsheet], default: json}
+        - name: partial
+          in: query
+          description: accept a truncated result in a format other than `json`. Without this it gets 422 `truncated_result`
+          schema: {type: boolean, default: false}
+        - $ref: '#/components/parameters/query_timeout_ms'
+        - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/max_age_ms'
+        - $ref: '#/components/parameters/min_batch_id'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [sql]
+              properties:
+                sql: {type: string}
+                params: {$ref: '#/components/schemas/SQLParams'}
+          text/plain: {schema: {type: string}}
+      responses:
+        '200':
+          description: The rows, or the pipeline that was there already, was replaced or was dropped
+          headers:
+            Ayder-Truncated: {description: 'in a format other than `json`: `truncated_by`, if the result is truncated', schema: {type: string}}
+            Ayder-Stats: {description: 'in a format other than `json`: totals, like `scanned=9, matched=4, skipped=0, missing=1, unusable=0`', schema: {type: string}}
+            Ayder-Warning: {description: 'in a format other than `json`: each of the first 8 warnings, quoted', schema: {type: string}}
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/SQLResult'}}
+            application/x-ndjson: {schema: {type: object, additionalProperties: true, description: 'a row with `format=ndjson`, otherwise a line of progress or the result'}}
+            text/csv: {schema: {type: string}}
+        '201': {description: The pipeline was created, content: {application/json: {schema: {$ref: '#/components/schemas/SQLResult'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
   /broker/query:
     post:
       operationId: query
@@ -1298,9 +1356,10 @@ paths:
             schema:
               type: object
               additionalProperties: false
-              required: [name, into]
-              oneOf: [{required: [query]}, {required: [join]}]
+              oneOf: [{required: [name, into, query]}, {required: [name, into, join]}, {required: [sql]}]
               properties:
+                sql: {$ref: '#/components/schemas/PipelineSQL'}
+                params: {$ref: '#/components/schemas/SQLParams'}
                 name: {$ref: '#/components/schemas/Name'}
                 query: {$ref: '#/components/schemas/Query'}
                 join: {$ref: '#/components/schemas/Join'}
@@ -1367,6 +1426,7 @@ paths:
                         type: array
                         description: the first 100 topics that match its pattern but cannot be its input
                         items: {type: object, required: [topic, reason], properties: {topic: {type: string}, reason: {type: string}}}
+                      warnings: {type: array, items: {type: string}, description: 'likely mistakes in SQL, such as a column that no message has had. Only the leader knows all of them'}
                       ignored_omitted: {type: integer, format: int64, description: ignored topics that are not listed}
                       tables:
                         type: array
@@ -1396,7 +1456,7 @@ paths:
                       spec:
                         type: object
                         required: [into, into_partition]
-                        properties: {into: {type: string}, into_partition: {type: integer, format: int64}, dead_letter_topic: {type: string}, query: {type: object, additionalProperties: true}, join: {type: object, additionalProperties: true}}
+                        properties: {into: {type: string}, into_partition: {type: integer, format: int64}, dead_letter_topic: {type: string}, sql: {type: string}, params: {$ref: '#/components/schemas/SQLParams'}, query: {type: object, additionalProperties: true}, join: {type: object, additionalProperties: true}}
                       role: {const: follower}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
@@ -1420,9 +1480,10 @@ paths:
             schema:
               type: object
               additionalProperties: false
-              required: [into]
-              oneOf: [{required: [query]}, {required: [join]}]
+              oneOf: [{required: [into, query]}, {required: [into, join]}, {required: [sql]}]
               properties:
+                sql: {$ref: '#/components/schemas/PipelineSQL'}
+                params: {$ref: '#/components/schemas/SQLParams'}
                 name: {$ref: '#/components/schemas/Name', description: 'if given, the same as in the path'}
                 query: {$ref: '#/components/schemas/Query'}
                 join: {$ref: '#/components/schemas/Join'}
@@ -4001,6 +4062,40 @@ components:
         last: {type: integer, format: int64, description: the last index that it covers}
         reach: {type: integer, format: int64, description: 'for a checkpoint, the newest index that any part of it reflects; 0 for a segment'}
         rewritten: {type: boolean, description: deleted data may have been removed from it}
+    SQLParams: {type: array, items: {}, description: 'the values of `$1`, `$2` and so on. They are never read as SQL'}
+    PipelineSQL:
+      type: string
+      description: |
+        a `SELECT`, which needs `into` and a name beside it, or a whole `CREATE PIPELINE`, with which the other members must agree
+    SQLResult:
+      type: object
+      required: [ok]
+      description: a `SELECT` has `columns`, `rows`, `truncated`, `stats`, `warnings` and `limits`. Any other statement has `name`
+      properties:
+        ok: {type: boolean, x-const: true}
+        columns: {type: array, items: {type: string}}
+        rows: {type: array, items: {type: object, additionalProperties: true}}
+        truncated: {type: boolean, description: 'a limit of the server, not a `LIMIT`, has ended the query early'}
+        truncated_by: {type: string, description: 'which limit that was, as in the result of `/broker/query`'}
+        deleted_topics: {$ref: '#/components/schemas/DeletedTopics'}
+        stats:
+          type: object
+          required: [scanned, matched, skipped]
+          properties:
+            scanned: {type: integer, format: int64}
+            matched: {type: integer, format: int64}
+            skipped: {type: integer, format: int64, description: 'messages that do not decode, or lack a time that is needed'}
+            missing: {type: object, additionalProperties: {type: integer, format: int64}, description: 'by column, how many messages lacked it'}
+            unusable: {type: object, additionalProperties: {type: integer, format: int64}, description: 'by expression, how often its value had a type that did not fit, and gave NULL'}
+            first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
+        warnings: {type: array, items: {type: string}, description: 'likely mistakes, such as a column that no message has'}
+        limits: {$ref: '#/components/schemas/QueryLimits'}
+        role: {const: follower, description: this node does not lead}
+        name: {type: string, description: of the pipeline}
+        id: {type: integer, format: int64, description: of a pipeline that was created or replaced}
+        revision: {type: integer, format: int64, description: of one that was replaced}
+        paused: {type: boolean, description: likewise}
+        deleted: {type: boolean, x-const: true}
     PipelineMade:
       type: object
       required: [ok, name, id]
@@ -4890,6 +4985,7 @@ components:
             - not_registered
             - incompatible_schema
             - registry_refusal
+            - truncated_result
             - bad_pipeline
             - unknown_pipeline
             - unknown_schedule
@@ -5022,6 +5118,8 @@ components:
         docs: {type: string}
         error_code: {type: integer, format: int64, description: "below `/registry`: the number that Confluent's clients know"}
         earliest_offset: {type: integer, format: int64, description: with 410 and 416}
+        line: {type: integer, format: int64, description: 'of a mistake in SQL, from 1'}
+        column: {type: integer, format: int64, description: 'in that line, in characters from 1'}
         attribute: {type: string, description: 'with `bad_cloudevent`: the invalid attribute'}
         index: {type: integer, format: int64, description: "with `bad_cloudevent`: the event's position in the batch. Of an atomic request: that of the operation"}
         earliest_cursor: {type: string, description: 'with `cursor_gone`, unless the cursor is from another topic'}

@@ -3,6 +3,7 @@ package plain
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"slices"
 
 	"ayder/api/wire"
@@ -10,40 +11,77 @@ import (
 	"ayder/broker/eval"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/query/sql"
 )
 
 // pipelineBody is the body of a creation or a replacement.
 type pipelineBody struct {
-	Name            string          `json:"name"`
-	Query           json.RawMessage `json:"query"`
-	Join            json.RawMessage `json:"join"`
-	Into            *string         `json:"into"`
-	IntoPartition   uint32          `json:"into_partition"`
-	DeadLetterTopic string          `json:"dead_letter_topic"`
-	OpenWindows     string          `json:"open_windows"` // only of a replacement
+	Name            string            `json:"name"`
+	Query           json.RawMessage   `json:"query"`
+	Join            json.RawMessage   `json:"join"`
+	SQL             string            `json:"sql"`
+	Params          []json.RawMessage `json:"params"`
+	Into            *string           `json:"into"`
+	IntoPartition   uint32            `json:"into_partition"`
+	DeadLetterTopic string            `json:"dead_letter_topic"`
+	OpenWindows     string            `json:"open_windows"` // only of a replacement
+
+	statement *eval.Statement // of SQL
+}
+
+// readPipeline decodes the body. A CREATE PIPELINE in it gives the members that it lacks, and must agree with the rest.
+func (r *Request) readPipeline() (q pipelineBody, err error) {
+	err = r.parseText(func() error { return wire.DecodeJSON(r.Body, &q) })
+	if err != nil || q.SQL == "" {
+		return q, err
+	}
+	err = r.OffloadRead(broker.ShortRead, func(broker.Reader) (err error) {
+		q.statement, err = eval.ParseStatement(q.SQL, q.Params, 0)
+		return err
+	})
+	s := q.statement
+	if err != nil || s.Kind != sql.CreatePipeline {
+		return q, err
+	}
+	q.Into = cmp.Or(q.Into, &s.Into)
+	return q, cmp.Or(agree("name", &q.Name, s.Pipeline), agree("into", q.Into, s.Into),
+		agree("into_partition", &q.IntoPartition, s.IntoPartition),
+		agree("dead_letter_topic", &q.DeadLetterTopic, s.DeadLetterTopic))
+}
+
+func agree[T comparable](name string, member *T, stated T) error {
+	if *member = cmp.Or(*member, stated); *member != stated {
+		return problem.BadQuery.With("%s differs from what the statement in sql says; leave it out", name)
+	}
+	return nil
 }
 
 func (q *pipelineBody) definition() (none eval.Definition, _ error) {
 	switch {
 	case q.Into == nil:
 		return none, problem.BadQuery.With("into is required: the topic that receives the rows")
-	case (q.Query == nil) == (q.Join == nil):
-		return none, problem.BadQuery.With("either query or join is required")
+	case q.SQL != "" && (q.Query != nil || q.Join != nil):
+		return none, problem.BadQuery.With("sql cannot be combined with query or join")
+	case q.SQL == "" && (q.Query == nil) == (q.Join == nil):
+		return none, problem.BadQuery.With("either query or join is required, or sql")
+	case q.SQL == "" && q.Params != nil:
+		return none, problem.BadQuery.With("params applies only with sql")
 	}
 	return eval.Definition{
 		Into: *q.Into, IntoPartition: q.IntoPartition, Query: q.Query, Join: q.Join, DeadLetterTopic: q.DeadLetterTopic,
+		SQL: q.SQL, Params: q.Params,
 	}, nil
+}
+
+// discards reports whether a replacement is to drop the open windows.
+func (q *pipelineBody) discards() bool {
+	return q.OpenWindows == "discard" || (q.OpenWindows == "" && q.statement != nil && q.statement.DiscardWindows)
 }
 
 // CreatePipeline answers 201 when the pipeline is durable, or 200 if it was there already.
 func CreatePipeline(r *Request) (any, error) {
-	var q pipelineBody
-	type answer struct {
-		OK   ok     `json:"ok"`
-		Name string `json:"name"`
-		ID   uint32 `json:"id"`
-	}
-	switch err := r.parseText(func() error { return wire.DecodeJSON(r.Body, &q) }); {
+	q, err := r.readPipeline()
+	switch {
 	case err != nil:
 		return nil, err
 	case !engine.ValidName(q.Name):
@@ -55,15 +93,42 @@ func CreatePipeline(r *Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	id, created, err := r.CreatePipeline(q.Name, d)
-	return createdIf(created, answer{Name: q.Name, ID: id}), err
+	answer, err := r.definePipeline(q.Name, d, q.statement != nil && q.statement.Replace, q.discards())
+	return answer, r.atTable(q.statement, err)
+}
+
+// definePipeline creates a pipeline, or with orReplace replaces the one that has its name.
+func (r *Request) definePipeline(name string, d eval.Definition, orReplace, discard bool) (any, error) {
+	type answer struct {
+		OK   ok     `json:"ok"`
+		Name string `json:"name"`
+		ID   uint32 `json:"id"`
+	}
+	for {
+		var refusal error
+		if orReplace {
+			var p *engine.Pipeline
+			p, refusal = r.ReplacePipeline(name, d, discard)
+			// One that has lost a topic cannot be replaced, but its creation can be repeated.
+			if !errors.Is(refusal, problem.UnknownPipeline) && !errors.Is(refusal, problem.PipelineConflict) {
+				return pipelineChanged(p, refusal)
+			}
+		}
+		id, created, err := r.CreatePipeline(name, d)
+		switch {
+		case !orReplace || !errors.Is(err, problem.PipelineExists):
+			return createdIf(created, answer{Name: name, ID: id}), err
+		case errors.Is(refusal, problem.PipelineConflict):
+			return nil, refusal
+		} // another request has just created it
+	}
 }
 
 // ReplacePipeline gives a pipeline another definition, with which it goes on from where it is.
 func ReplacePipeline(r *Request) (any, error) {
-	var q pipelineBody
 	name := r.Path["pipeline"]
-	switch err := r.parseText(func() error { return wire.DecodeJSON(r.Body, &q) }); {
+	q, err := r.readPipeline()
+	switch {
 	case err != nil:
 		return nil, err
 	case q.Name != "" && q.Name != name:
@@ -75,7 +140,8 @@ func ReplacePipeline(r *Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return pipelineChanged(r.ReplacePipeline(name, d, q.OpenWindows == "discard"))
+	answer, err := pipelineChanged(r.ReplacePipeline(name, d, q.discards()))
+	return answer, r.atTable(q.statement, err)
 }
 
 // PausePipeline stops a pipeline until it is resumed.
@@ -111,13 +177,15 @@ func pipelineChanged(p *engine.Pipeline, err error) (any, error) {
 }
 
 // DeletePipeline removes a pipeline.
-func DeletePipeline(r *Request) (any, error) {
+func DeletePipeline(r *Request) (any, error) { return r.deletePipeline(r.Path["pipeline"]) }
+
+func (r *Request) deletePipeline(name string) (any, error) {
 	type answer struct {
 		OK      ok     `json:"ok"`
 		Name    string `json:"name"`
 		Deleted bool   `json:"deleted"`
 	}
-	return answer{Name: r.Path["pipeline"], Deleted: true}, r.DeletePipeline(r.Path["pipeline"])
+	return answer{Name: name, Deleted: true}, r.DeletePipeline(name)
 }
 
 type pipelineSummary struct {
@@ -234,10 +302,12 @@ func DescribePipeline(r *Request) (any, error) {
 		Ignored          []ignored       `json:"ignored"`
 		IgnoredOmitted   int             `json:"ignored_omitted"`
 		Tables           []table         `json:"tables,omitempty"`
+		Warnings         []string        `json:"warnings,omitempty"`
 		Spec             json.RawMessage `json:"spec"`
 		role
 	}{pipelineSummary: summarizePipeline(&p), StateBytes: p.StateBytes, Spec: p.Spec().Text, role: r.role()}
 	a.Positions, a.Ignored = []position{}, []ignored{}
+	a.Warnings = describeWarnings(&p)
 	sides := eval.Sides(len(p.Spec().Inputs))
 	for _, in := range r.listedInputs(&p) {
 		a.Positions = append(a.Positions, position{sides[in.Source], place{in.Topic, in.Partition}, in.Next, in.End})
@@ -251,6 +321,23 @@ func DescribePipeline(r *Request) (any, error) {
 	}
 	a.PositionsOmitted, a.IgnoredOmitted = len(p.Inputs)-len(a.Positions), len(p.Ignored)-len(a.Ignored)
 	return a, nil
+}
+
+// describeWarnings are the likely mistakes in a SQL pipeline.
+func describeWarnings(p *broker.PipelineStatus) (all []string) {
+	if !eval.IsSQL(p.Spec().Text) {
+		return nil
+	}
+	for source, in := range p.Spec().Inputs {
+		reads := func(s broker.InputStatus) bool { return s.Source == source }
+		if in.Pattern != nil && !slices.ContainsFunc(p.Inputs, reads) {
+			all = append(all, eval.NoTopicWarning(in.Pattern.Glob))
+		}
+	}
+	if p.Counts != nil {
+		all = append(all, p.Counts.Warnings...)
+	}
+	return all
 }
 
 // listedInputs are all partitions of a topic, and those of a pattern that have the most lag.

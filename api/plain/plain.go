@@ -78,6 +78,8 @@ type Request struct {
 	Query map[string]string // parameters that were given
 	Body  []byte
 
+	Statement *Statement // in Body, for the call of SQL
+
 	Accept, AcceptEncoding, IfNoneMatch []byte
 
 	Puller string // the link that asks for a page, if it says so

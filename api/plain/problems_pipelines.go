@@ -71,6 +71,16 @@ func (r *Request) addPipelineWarnings(l *health.List) {
 	}
 }
 
+// pipelineOptions is what advice calls the options of a pipeline.
+type pipelineOptions struct{ lateness, idleTimeout, formatOrTime string }
+
+func optionsOf(p *engine.Pipeline) pipelineOptions {
+	if eval.IsSQL(p.Spec().Text) {
+		return pipelineOptions{"allowed_lateness in its WITH", "idle_timeout in its WITH", "format or time column"}
+	}
+	return pipelineOptions{"window.allowed_lateness_ms", "window.idle_timeout_ms", "decode or window.ts_field"}
+}
+
 func pipelineWarnings(w *broker.PipelineWarning) (all []health.Problem) {
 	name := w.Spec().Name
 	add := func(kind health.Kind, advice, format string, args ...any) {
@@ -81,8 +91,9 @@ func pipelineWarnings(w *broker.PipelineWarning) (all []health.Problem) {
 	if w.Spec().DeadLetters.Topic != 0 {
 		dropped, keep = health.PipelineDeadLetters, "; they are in its dead-letter topic"
 	}
+	options := optionsOf(w.Pipeline)
 	if w.Late > 0 {
-		add(dropped, "raise window.allowed_lateness_ms (ayder pipeline replace), or check the producers' clocks"+keep,
+		add(dropped, "raise "+options.lateness+" (ayder pipeline replace), or check the producers' clocks"+keep,
 			"has left out messages that came after their windows had closed: %d in all", w.Late)
 	}
 	if w.Skipped > 0 {
@@ -90,7 +101,7 @@ func pipelineWarnings(w *broker.PipelineWarning) (all []health.Problem) {
 		if why := cmp.Or(w.Counts.FirstSkipped[0].Reason, w.Counts.FirstSkipped[1].Reason); why != "" {
 			first = "; the first: " + why
 		}
-		add(dropped, "fix the producer, or the pipeline's decode or window.ts_field (ayder pipeline replace)"+keep,
+		add(dropped, "fix the producer, or the pipeline's "+options.formatOrTime+" (ayder pipeline replace)"+keep,
 			"has skipped messages that it could not use: %d in all%s", w.Skipped, first)
 	}
 	if w.Lost > 0 {
@@ -115,7 +126,8 @@ func lossAdvice(w *broker.PipelineWarning) string {
 	case w.Spec().Paused:
 		return "resume it (ayder pipeline resume " + w.Spec().Name + "), or " + keep
 	case len(w.Spec().Inputs) > 1:
-		return keep + "; if the join waits for a quiet side, set window.idle_timeout_ms (ayder pipeline replace)"
+		return keep + "; if the join waits for a quiet side, set " + optionsOf(w.Pipeline).idleTimeout +
+			" (ayder pipeline replace)"
 	}
 	return keep + "; ayder pipeline describe shows its lag, and what it waits for"
 }

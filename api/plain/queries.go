@@ -32,19 +32,26 @@ func Join(r *Request) (any, error) { return evaluate(r, eval.ParseJoin) }
 func Search(r *Request) (any, error) { return evaluate(r, eval.ParseSearch) }
 
 func evaluate(r *Request, parse func([]byte) (eval.Evaluation, error)) (any, error) {
-	timeoutMs := r.number("timeout_ms", int(broker.QueryTimeout.Milliseconds()))
 	r.Began = cmp.Or(r.Began, netpoll.Now())
-	t := &eval.Task{Began: r.Began, Timeout: time.Duration(timeoutMs) * time.Millisecond}
+	var e eval.Evaluation
 	err := r.parseText(func() (err error) {
-		t.Evaluation, err = parseWithin(r.Body, parse)
+		e, err = parseWithin(r.Body, parse)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
+	return r.runTask(e)
+}
+
+// runTask evaluates within the request's time, and reports its progress.
+func (r *Request) runTask(e eval.Evaluation) (none Response, _ error) {
+	timeoutMs := r.number("timeout_ms", int(broker.QueryTimeout.Milliseconds()))
 	if timeoutMs == 0 {
-		return nil, wire.ErrBadParameter.With("timeout_ms must be 1 to %d", wire.TimeoutMsMax)
+		return none, wire.ErrBadParameter.With("timeout_ms must be 1 to %d", wire.TimeoutMsMax)
 	}
+	r.Began = cmp.Or(r.Began, netpoll.Now())
+	t := &eval.Task{Evaluation: e, Began: r.Began, Timeout: time.Duration(timeoutMs) * time.Millisecond}
 	t.Progress = func(scanned, total uint64) {
 		r.Progress(fmt.Appendf(nil, `{"progress":{"scanned":%d,"total":%d,"elapsed_ms":%d}}`+"\n",
 			scanned, total, (netpoll.Now()-r.Began)/1e6))

@@ -12,6 +12,7 @@ const (
 	JSONType   = "application/json"
 	EventsType = "text/event-stream"
 	LinesType  = "application/x-ndjson"
+	CSVType    = "text/csv"
 	PageType   = "application/vnd.ayder.page"
 	PagesType  = "application/vnd.ayder.pages" // never asked for by name: stream_ms does that
 )
@@ -36,9 +37,18 @@ func weighted(field []byte) iter.Seq2[[]byte, int] {
 // 9110 section 12.5.1). A stream goes only to a client that names its type: one that sends "*/*" expects a response
 // that ends. All others get JSON, because a 406 helps nobody.
 func Preferred(accept []byte) string {
+	return preferredOf(accept, JSONType, EventsType, LinesType, PageType)
+}
+
+// PrefersCSV reports whether an Accept field ranks CSV above the other types that a SQL result can have.
+func PrefersCSV(accept []byte) bool {
+	return preferredOf(accept, JSONType, LinesType, CSVType) == CSVType
+}
+
+func preferredOf(accept []byte, types ...string) string {
 	best, quality := JSONType, 0
 	for name, q := range weighted(accept) {
-		for _, offered := range [...]string{JSONType, EventsType, LinesType, PageType} {
+		for _, offered := range types {
 			if q > quality && httpparse.EqualFold(name, offered) {
 				best, quality = offered, q
 			}

@@ -1,6 +1,7 @@
 package eval
 
 import (
+	"bytes"
 	"encoding/json"
 	"reflect"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/query"
 	"ayder/query/schema"
+	"ayder/query/sql"
 )
 
 // Definition is a pipeline's stored definition.
@@ -72,6 +74,35 @@ func ReadPlan(text []byte) (*Plan, error) {
 		return nil, problem.BadJSON.With("%v", err)
 	}
 	return p, p.parse()
+}
+
+// ReadNames returns what the text of a pipeline writes to, and the topics of its Reads, where those of patterns mean
+// nothing. Unlike ReadPlan it computes no constant of SQL, so its time is linear and a loop may call it.
+func ReadNames(text []byte) (outputs, reads []string, ok bool) {
+	p := new(Plan)
+	if json.Unmarshal(text, &p.Definition) != nil {
+		return nil, nil, false
+	}
+	if p.SQL != "" {
+		reads = sql.Tables(p.SQL)
+	} else if p.parse() == nil {
+		for _, s := range p.Reads() {
+			reads = append(reads, s.Topic)
+		}
+	}
+	return p.Outputs(), reads, reads != nil
+}
+
+// Respells reports whether the plan's statement is that of a pipeline's text in another spelling, and all else equal.
+func (p *Plan) Respells(text []byte) bool {
+	var old Definition
+	if p.SQL == "" || json.Unmarshal(text, &old) != nil || !sql.Same(p.SQL, old.SQL) {
+		return false
+	}
+	d := p.Definition
+	d.SQL = old.SQL
+	same, err := json.Marshal(&d)
+	return err == nil && bytes.Equal(same, text)
 }
 
 // parse reads the query, join or statement.

@@ -40,7 +40,7 @@ var (
 		POST /kv/{ns}/{key...}, PUT /kv/{ns}/{key...}, DELETE /kv/{ns}/{key...},
 		POST /broker/groups/{group}/heartbeat, POST /broker/groups/{group}/poll, POST /broker/groups/{group}/commit,
 		POST /broker/groups/{group}/join, POST /broker/groups/{group}/leave,
-		POST /broker/query, POST /broker/join, POST /broker/search, POST /broker/schemas,
+		POST /broker/sql, POST /broker/query, POST /broker/join, POST /broker/search, POST /broker/schemas,
 		PUT /v1/stream/{stream...}, POST /v1/stream/{stream...},
 		POST ~/take, POST ~/ack, POST ~/nack, POST ~/release, POST ~/extend, POST ~/reject,
 		POST /broker/topics/{topic}/link-read, POST /broker/topics/{topic}/link-open,

@@ -171,6 +171,14 @@ var httpRights = []expectation{
 	route("read", `POST /broker/join {"left":{"pattern":"{topic}*"},"right":{"pattern":"{topic2}*"},`+
 		`"on":{"left_key":"n","right_key":"n"}}`),
 	route("read", `POST /broker/search {"pattern":"{topic}*"}`),
+	route("read", `POST /broker/sql SELECT * FROM "{topic}"`),
+	route("read", `POST /broker/sql SELECT * FROM "{topic}*" a JOIN "{topic2}" b ON a.n = b.n AND `+
+		`b._time BETWEEN a._time AND a._time + INTERVAL '1 second'`),
+	route("read+write+admin", `POST /broker/sql CREATE PIPELINE "{newName}" INTO "{topic2}-new" `+
+		`WITH (dead_letter_topic = '{topic3}-new') AS SELECT * FROM "{topic}"`),
+	route("admin", `POST /broker/sql DROP PIPELINE "{pipeline}"`),
+	route("read+write+admin", `POST /broker/pipelines {"name":"{newName}","into":"{topic2}-new",`+
+		`"sql":"SELECT * FROM \"{topic}\""}`),
 	route("write", `POST /broker/schemas {"type":"avro","schema_text":"\"long\""}`, shared),
 	route("read", `GET /broker/schemas`, shared),
 	route("read", `GET /broker/schemas/{schema}`, shared),

@@ -416,7 +416,7 @@ func TestOpenAPIDocument(t *testing.T) {
 	})
 	c := s.Connect(t)
 	d := newDocumentTest(t, c)
-	calls := slices.Concat(singleCalls, streamCalls, writerCalls, atomicCalls, sessionCalls, registryCalls)
+	calls := slices.Concat(singleCalls, streamCalls, writerCalls, atomicCalls, sessionCalls, registryCalls, sqlCalls)
 	for _, call := range calls {
 		d.call(call)
 	}

@@ -1,0 +1,94 @@
+package plain
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"ayder/api/wire"
+	"ayder/broker/eval"
+)
+
+// Limits of the warnings in a response's header.
+const (
+	headerWarningsMax     = 8
+	headerWarningCharsMax = 240
+)
+
+// rowTypes are the content types of the formats besides JSON.
+var rowTypes = map[string]string{
+	eval.RowsAsNDJSON:      wire.LinesType,
+	eval.RowsAsCSV:         wire.CSVType + "; charset=utf-8; header=present",
+	eval.RowsAsSpreadsheet: wire.CSVType + "; charset=utf-8; header=present",
+}
+
+// IsRowFormat reports whether a SELECT can give its rows in that format.
+func IsRowFormat(name string) bool { return name == eval.RowsAsJSON || rowTypes[name] != "" }
+
+// RowsAreBare reports whether a request wants rows without the JSON around them, and so without lines of progress.
+func (r *Request) RowsAreBare() bool { return r.rowFormat() != eval.RowsAsJSON }
+
+func (r *Request) rowFormat() string {
+	if wire.PrefersCSV(r.Accept) {
+		return cmp.Or(r.Query["format"], eval.RowsAsCSV)
+	}
+	return cmp.Or(r.Query["format"], eval.RowsAsJSON)
+}
+
+func (r *Request) selectRows(s *eval.Statement) (any, error) {
+	q := &eval.SQLQuery{Statement: s, Format: r.rowFormat()}
+	response, err := r.runTask(q)
+	if err != nil || q.Format == eval.RowsAsJSON {
+		return response, r.atTable(s, err)
+	}
+	var rest besideRows
+	if err := json.Unmarshal(response.Body, &rest); err != nil {
+		return nil, err
+	}
+	if partial, _ := strconv.ParseBool(r.Query["partial"]); rest.Truncated && !partial {
+		return nil, wire.ErrTruncated.With("the result is truncated by its %s limit, which format %s cannot show; "+
+			"narrow the query, or accept a part of it with partial=true", rest.TruncatedBy, q.Format)
+	}
+	return Response{Status: 200, ContentType: rowTypes[q.Format], Header: rest.header(), Body: q.Rows}, nil
+}
+
+// besideRows is what a response in JSON has besides its rows.
+type besideRows struct {
+	Truncated   bool
+	TruncatedBy string   `json:"truncated_by"`
+	Deleted     []string `json:"deleted_topics"`
+	Warnings    []string
+	Stats       struct {
+		Scanned, Matched, Skipped int
+		Missing, Unusable         map[string]int
+	}
+}
+
+func (b *besideRows) header() string {
+	var h strings.Builder
+	if b.Truncated {
+		fmt.Fprintf(&h, "Ayder-Truncated: %s\r\n", b.TruncatedBy)
+	}
+	fmt.Fprintf(&h, "Ayder-Stats: scanned=%d, matched=%d, skipped=%d, missing=%d, unusable=%d\r\n",
+		b.Stats.Scanned, b.Stats.Matched, b.Stats.Skipped, sumOf(b.Stats.Missing), sumOf(b.Stats.Unusable))
+	warnings := b.Warnings
+	if len(b.Deleted) > 0 {
+		warnings = append(warnings, "topics were deleted during the query: "+strings.Join(b.Deleted, ", "))
+	}
+	if more := len(warnings) - headerWarningsMax; more > 0 {
+		warnings = append(warnings[:headerWarningsMax], fmt.Sprintf("and %d more", more))
+	}
+	for _, w := range warnings {
+		fmt.Fprintf(&h, "Ayder-Warning: %+.*q\r\n", headerWarningCharsMax, w)
+	}
+	return h.String()
+}
+
+func sumOf(counts map[string]int) (sum int) {
+	for _, n := range counts {
+		sum += n
+	}
+	return sum
+}

@@ -1,0 +1,80 @@
+package api
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"ayder/api/wire"
+)
+
+func TestSQLShowsProgressLikeAQuery(t *testing.T) {
+	f := slowFixture(t, "auto")
+	s := f.watchProgress("/broker/sql", "SELECT count(*) AS n FROM t", slowMessages)
+	f.log.Set(func(m *memLog) { m.Gate = nil })
+	wantAt(t, s.result(), fmt.Sprintf(`[{"n":%d}]`, slowMessages), "rows")
+}
+
+func TestSQLProgressEndsWithTheRightToRead(t *testing.T) {
+	f := slowFixture(t, "auto")
+	s := f.watchProgress("/broker/sql", "SELECT count(*) FROM t", slowMessages)
+	f.server.options.Tokens.Swap(mustTokens(t, "dev@write"))
+	waitFor(t, "it has ended", func() bool { return f.queries().Ended == 1 })
+	if n := f.queries().Scanned; n == slowMessages {
+		t.Error("the query ran to its end")
+	}
+	_ = s.conn.Close()
+}
+
+func TestATruncatedResultNeverLooksWhole(t *testing.T) {
+	f := slowFixture(t, "auto")
+	ask := func(query, accept string, want int, part string) (h http.Header) {
+		t.Helper()
+		var status int
+		var text []byte
+		waitFor(t, "the query has begun within its time", func() bool {
+			status, text, h = f.raw("POST", "/broker/sql?timeout_ms=100"+query, "SELECT n FROM t", "Accept", accept)
+			return status != 503
+		})
+		if status != want || !strings.Contains(string(text), part) {
+			t.Errorf("%s, %s: %d %.200s", query, accept, status, text)
+		}
+		return h
+	}
+	ask("", "*/*", 200, `"truncated":true,"truncated_by":"time"`)
+	ask("&format=ndjson", wire.LinesType, 422, "truncated_result")
+	ask("", "text/csv", 422, "partial=true")
+	if h := ask("&format=csv&partial=true", "*/*", 200, "n\r\n"); h.Get("Ayder-Truncated") != "time" {
+		t.Errorf("the header is %v", h)
+	}
+}
+
+func TestBodiesOfSQL(t *testing.T) {
+	f := badInputFixture(t)
+	for body, want := range map[string]struct {
+		status     int
+		code, part string
+	}{
+		"":                                    {400, "bad_query", "line 1, column 1"},
+		"{}":                                  {400, "bad_query", "line 1, column 1"},
+		`{"sql":`:                             {400, "bad_json", ""},
+		`{"sql":1}`:                           {400, "bad_json", "sql"},
+		`{"query":"SELECT * FROM t"}`:         {400, "unknown_field", "query"},
+		`{"sql":"SELECT $1 FROM t"}`:          {400, "bad_query", "column 8"},
+		`{"sql":"SELECT $1","params":{}}`:     {400, "bad_json", "params"},
+		"SELECT '\xff' FROM t":                {400, "bad_query", "UTF-8"},
+		"SELECT * FROM t; DROP PIPELINE p":    {400, "bad_query", "line 1"},
+		`DROP PIPELINE "a/b"`:                 {400, "bad_query", "column 15"},
+		strings.Repeat("(", 50_000):           {400, "bad_query", "line 1"},
+		strings.Repeat(" ", 1<<20) + "SELECT": {413, "body_too_large", ""},
+	} {
+		f.refused("POST", "/broker/sql", body).want(t, body, want.status, want.code, want.part)
+	}
+	f.refused("QUERY", "/broker/sql", "DROP PIPELINE p").want(t, "QUERY", 405, wire.ErrMethod.Code, "use POST")
+	for _, body := range []string{"\uFEFFSELECT * FROM t;\r\n", "\uFEFF\n" + `{"sql":"select * from t"}`} {
+		if status, m := f.call("QUERY", "/broker/sql", body); status != 200 {
+			t.Errorf("%q: %d %v", body, status, m)
+		}
+	}
+}
