@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"slices"
 	"sort"
 	"strings"
 	"sync"
@@ -40,6 +41,8 @@ type command struct {
 	nodes bool   // it is about the very nodes that it asks
 	waits bool   // it retries without end unless --retry is set
 	build func(f *pflag.FlagSet) func(s *session, args []string) error
+
+	outputs []string // that -o takes, if more than json and table; the first is the default
 }
 
 // commands is every command there is.
@@ -188,6 +191,10 @@ func (s *session) flags(c *command) (*pflag.FlagSet, func(*session, []string) er
 	flags.Usage = func() {}
 	do := c.build(flags)
 	s.addCommonFlags(flags)
+	if c.outputs != nil {
+		flags.Lookup("output").Usage = fmt.Sprintf("output format, `%s` (default %s)",
+			strings.Join(c.outputs, "|"), c.outputs[0])
+	}
 	if c.waits {
 		s.retry = 0 // help shows no default
 		flags.Lookup("retry").Usage = "how long to retry while no server responds; without end unless this is set"
@@ -198,7 +205,11 @@ func (s *session) flags(c *command) (*pflag.FlagSet, func(*session, []string) er
 
 // setUp applies the flags that every command has.
 func (s *session) setUp(flags *pflag.FlagSet) (err error) {
-	if s.output != "" && s.output != "json" && s.output != "table" {
+	switch outputs := s.command.outputs; {
+	case s.output == "", s.output == "json", s.output == "table", slices.Contains(outputs, s.output):
+	case outputs != nil:
+		return usagef("--output %q is none of %s", s.output, strings.Join(outputs, ", "))
+	default:
 		return usagef("--output %q is not json or table", s.output)
 	}
 	flags.Visit(s.warnOfSize)

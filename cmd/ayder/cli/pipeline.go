@@ -3,7 +3,10 @@ package cli
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
+	"io"
 	"net/http"
+	"strings"
 
 	"github.com/spf13/pflag"
 )
@@ -11,7 +14,7 @@ import (
 var pipelineCommands = []command{
 	{
 		name: "pipeline create", args: "FILE|-", count: [2]int{1, 1}, build: pipelineCreate,
-		help: "Run a query or join continuously; FILE is the request's JSON",
+		help: "Run a query or join continuously; FILE has CREATE PIPELINE, or the request's JSON",
 	},
 	{name: "pipeline list", count: [2]int{0, 0}, help: "List the pipelines", build: pipelineList},
 	{
@@ -38,11 +41,40 @@ var pipelineCommands = []command{
 
 func pipelinePath(args []string) string { return "/broker/pipelines/" + segment(args[0]) }
 
-func pipelineCreate(*pflag.FlagSet) func(*session, []string) error {
+// readDefinition returns the JSON of a request, or else its statement.
+func (s *session) readDefinition(arg string, params []string) (body []byte, st *statement, err error) {
+	if body, err = s.readStatement(arg); err != nil {
+		return nil, nil, err
+	}
+	if st, err = newStatement(body, params); err != nil || st.begins("create") || st.begins("select") {
+		return nil, st, err
+	}
+	if len(params) > 0 {
+		return nil, nil, usagef("--param applies only to a statement of SQL")
+	}
+	return body, nil, nil
+}
+
+func (s *session) defineInSQL(st *statement, method, path string) error {
+	if st.begins("select") {
+		return usagef("begin the statement with CREATE PIPELINE name INTO topic AS")
+	}
+	q, err := st.call(method, path)
+	if err != nil {
+		return err
+	}
+	return st.pointAt(s.printAnswer(q))
+}
+
+func pipelineCreate(f *pflag.FlagSet) func(*session, []string) error {
+	params := paramFlag(f)
 	return func(s *session, args []string) error {
-		body, err := s.readJSON(args[0])
+		body, st, err := s.readDefinition(args[0], *params)
 		if err != nil {
 			return err
+		}
+		if st != nil {
+			return s.defineInSQL(st, http.MethodPost, "/broker/pipelines")
 		}
 		// the same again is no other
 		return s.printAnswer(call{method: http.MethodPost, path: "/broker/pipelines", body: body, repeat: true})
@@ -59,12 +91,17 @@ func pipelineDescribe(*pflag.FlagSet) func(*session, []string) error {
 			LostPending      uint64 `json:"lost_pending"`
 			PositionsOmitted int    `json:"positions_omitted"`
 			IgnoredOmitted   int    `json:"ignored_omitted"`
+			Warnings         []string
+			Spec             statement
 		}
 		body, _, err := s.client.do(s.ctx, getCall(pipelinePath(args), nil))
 		if err = cmp.Or(err, decode(body, &p)); err != nil {
 			return err
 		}
 		s.noteUnusable(p.unusable)
+		for _, w := range p.Warnings {
+			s.warn("%s", escapeControls(w))
+		}
 		if p.WaitingFor != "" && s.tables {
 			s.notice("waiting for: %s", printable(p.WaitingFor))
 		}
@@ -77,14 +114,31 @@ func pipelineDescribe(*pflag.FlagSet) func(*session, []string) error {
 		if p.IgnoredOmitted > 0 {
 			s.notice("it ignores %d more topics than are shown", p.IgnoredOmitted)
 		}
-		return s.showAnswer(body,
-			view{"", "name state lag rows scanned skipped late lost reason"},
-			view{"", "revision watermark_ms memory_bytes state_bytes"},
-			view{"positions", "side topic partition offset end"},
-			view{"ignored", "topic reason"},
-			view{"tables", "topic rows memory_bytes keyless skipped"},
-			view{"", "spec"})
+		views := []view{
+			{"", "name state lag rows scanned skipped late lost reason"},
+			{"", "revision watermark_ms memory_bytes state_bytes"},
+			{"positions", "side topic partition offset end"},
+			{"ignored", "topic reason"},
+			{"tables", "topic rows memory_bytes keyless skipped"},
+		}
+		if p.Spec.SQL == "" || !s.tables {
+			return s.showAnswer(body, append(views, view{"", "spec"})...)
+		}
+		if err := s.showAnswer(body, views...); err != nil {
+			return err
+		}
+		return s.printStatement(&p.Spec)
 	}
+}
+
+// printStatement keeps the lines of a statement, so that it can be copied and changed.
+func (s *session) printStatement(st *statement) error {
+	text := "\n" + lineBreak.ReplaceAllString(strings.TrimSpace(st.SQL), "\n") + "\n"
+	for i, p := range st.Params {
+		text += fmt.Sprintf("-- $%d is %s\n", i+1, p)
+	}
+	_, err := io.WriteString(s.Out, escapeControls(text))
+	return err
 }
 
 func pipelinePause(*pflag.FlagSet) func(*session, []string) error {
@@ -107,14 +161,21 @@ func pipelineResume(f *pflag.FlagSet) func(*session, []string) error {
 
 func pipelineReplace(f *pflag.FlagSet) func(*session, []string) error {
 	discard := f.Bool("discard-windows", false, "drop the open windows without writing their rows")
+	params := paramFlag(f)
 	return func(s *session, args []string) error {
-		body, err := s.readJSON(args[1])
+		body, st, err := s.readDefinition(args[1], *params)
 		if err != nil {
 			return err
 		}
+		if st != nil {
+			if *discard {
+				st.OpenWindows = "discard"
+			}
+			return s.defineInSQL(st, http.MethodPut, pipelinePath(args))
+		}
 		var members map[string]json.RawMessage
 		if json.Unmarshal(body, &members) != nil || members == nil {
-			return usagef("%s does not hold a JSON object", args[1])
+			return usagef("%s does not hold a JSON object, or a CREATE PIPELINE", args[1])
 		}
 		if *discard {
 			members["open_windows"] = json.RawMessage(`"discard"`)

@@ -22,6 +22,7 @@ import (
 )
 
 var queryCommands = []command{
+	sqlCommand,
 	{
 		name: "query", args: "FILE|-", count: [2]int{1, 1}, build: queryOf("/broker/query"),
 		help: "Filter and aggregate stored messages; FILE is the request's JSON",
@@ -59,59 +60,65 @@ func (s *session) readJSON(name string) ([]byte, error) {
 	return jsonText(name, text)
 }
 
+func timeoutFlag(f *pflag.FlagSet) *time.Duration {
+	return f.Duration("timeout", 0, "server-side time limit, up to 10m (default 30s)")
+}
+
+// queryOf sends the request unchanged, so what works with curl works here. A query changes nothing, so it is retried
+// when the server is too busy for it.
 func queryOf(path string) func(*pflag.FlagSet) func(*session, []string) error {
 	return func(f *pflag.FlagSet) func(*session, []string) error {
-		timeout := f.Duration("timeout", 0, "server-side time limit, up to 10m (default 30s)")
+		timeout := timeoutFlag(f)
 		return func(s *session, args []string) error {
 			body, err := s.readJSON(args[0])
 			if err != nil {
 				return err
 			}
 			q := call{method: http.MethodPost, path: path, body: body, repeat: true, asks: true}
-			if *timeout > 0 {
-				q.query = url.Values{"timeout_ms": {strconv.FormatInt(max(1, timeout.Milliseconds()), 10)}}
+			if body, err = s.evaluate(q, *timeout); err != nil {
+				return err
 			}
-			return s.evaluate(q, max(*timeout, requestTimeout))
+			var answer struct {
+				TruncatedBy string `json:"truncated_by"`
+				Stats       unusable
+				Deleted     []string `json:"deleted_topics"`
+			}
+			_ = json.Unmarshal(body, &answer) // rows may nest too deep for it, and are printed all the same
+			if answer.TruncatedBy == "time" {
+				s.notice("timed out before all messages were read; raise --timeout")
+			}
+			s.noteUnusable(answer.Stats)
+			s.noteDeleted(answer.Deleted)
+			return s.printJSON(body)
 		}
 	}
 }
 
-// evaluate prints the result of a query or join, allowing the server the given time. A terminal shows progress.
-//
-// The request goes to the server unchanged, so what works with curl works here. A query changes nothing, so it is
-// retried when the server is too busy for it.
-func (s *session) evaluate(q call, timeout time.Duration) error {
-	q.wait = timeout
+// evaluate returns the result of a query, allowing the server the given time, or its default for 0. A terminal shows
+// progress.
+func (s *session) evaluate(q call, timeout time.Duration) (body []byte, _ error) {
+	if timeout > 0 {
+		q.query = url.Values{"timeout_ms": {strconv.FormatInt(max(1, timeout.Milliseconds()), 10)}}
+	}
+	q.wait = max(timeout, requestTimeout)
 	if s.Terminal && !s.quiet {
 		q.header = map[string]string{"Accept": "application/x-ndjson"}
 	}
-	var body []byte
 	err := s.client.exchange(s.ctx, q, func(resp *http.Response) (err error) {
 		body, err = io.ReadAll(s.showProgress(bufio.NewReader(resp.Body)))
 		return err
 	})
-	var answer struct {
-		responseError
-		TruncatedBy string `json:"truncated_by"`
-		Stats       unusable
-		Deleted     []string `json:"deleted_topics"`
-	}
 	switch {
 	case err != nil:
-		return err
+		return nil, err
 	case len(body) == 0:
-		return errors.New("the server ended the query without a result")
+		return nil, errors.New("the server ended the query without a result")
 	}
-	_ = json.Unmarshal(body, &answer) // rows may nest too deep for it, and are printed all the same
-	switch {
-	case answer.Code != "":
-		return fmt.Errorf("%s (%s)", answer.Message, answer.Code)
-	case answer.TruncatedBy == "time":
-		s.notice("timed out before all messages were read; raise --timeout")
+	var late responseError // which comes after lines of progress
+	if _ = json.Unmarshal(body, &late); late.Code != "" {
+		return nil, fmt.Errorf("%s (%s)", late.Message, late.Code)
 	}
-	s.noteUnusable(answer.Stats)
-	s.noteDeleted(answer.Deleted)
-	return s.printJSON(body)
+	return body, nil
 }
 
 // unusable counts the values of the wrong type, by field.
