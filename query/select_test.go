@@ -266,7 +266,8 @@ func TestASelectOperatorPausesOnlyBeforeARow(t *testing.T) {
 	for _, statement := range windowedStatements[:3] {
 		all := topics{"t": randomTopic(rand.New(rand.NewPCG(2, 0)), 200)}
 		op := all.operator(t, statement)
-		flusher, space, pauses := op.(query.Flusher), 0, 0
+		flusher := op.(query.Flusher)
+		space, pauses := 0, 0
 		flusher.PauseWhen(func() bool { return space == 0 })
 		emit := func(query.Row) { space-- }
 		for m := range all.messages("t") {
@@ -289,11 +290,12 @@ func TestASelectOperatorPausesOnlyBeforeARow(t *testing.T) {
 }
 
 func TestASelectOperatorKeysItsRows(t *testing.T) {
+	const tumble = "TUMBLE(_time, INTERVAL '1 second')"
 	for statement, want := range map[string]string{
-		"SELECT id FROM orders":                    `"a" "b" none`,
-		"SELECT nullif(id, 2) AS _key FROM orders": `"1" none "3"`,
-		"SELECT user.name FROM orders GROUP BY 1, TUMBLE(_time, INTERVAL '1 second')":               `"name=ann" "name=bob"`,
-		"SELECT max(id) AS _key FROM orders GROUP BY TUMBLE(_time, INTERVAL '1 second') ORDER BY 1": `"1" "2"`,
+		"SELECT id FROM orders":                                                 `"a" "b" none`,
+		"SELECT nullif(id, 2) AS _key FROM orders":                              `"1" none "3"`,
+		"SELECT user.name FROM orders GROUP BY 1, " + tumble:                    `"name=ann" "name=bob"`,
+		"SELECT max(id) AS _key FROM orders GROUP BY " + tumble + " ORDER BY 1": `"1" "2"`,
 	} {
 		var keys []string
 		op := shop.operator(t, statement)
