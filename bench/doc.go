@@ -10,6 +10,7 @@
 //	pages/         a message for one user, while ten thousand have an event stream open
 //	patterns/      a group and a stream that read ten thousand topics by a pattern
 //	pipelines/     recovery and saving of large states, quiet windows, idle pipelines, ten thousand topics
+//	nexmark/       ten queries of NEXMark as pipelines, beside Flink
 //	queues/        queue groups: rate beside NATS and Redis, and push beside a pulling worker
 //	links/         an edge's backlog on its way to a centre, beside NATS
 //	goclients/     each system through its Go library: shapes of traffic, delivery, a backlog; a module of its own

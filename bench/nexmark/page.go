@@ -1,0 +1,120 @@
+package main
+
+import (
+	"cmp"
+	_ "embed"
+	"fmt"
+	"math"
+	"os"
+	"os/exec"
+	"regexp"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+//go:embed page.tmpl
+var pageText string
+
+// target is how many times Flink's events per CPU second the pipelines are meant to handle.
+const target = 2
+
+// rate is the median of the rounds' events per CPU second.
+func (c *config) rate(rounds []cost) float64 {
+	var rates []float64
+	for _, r := range rounds {
+		rates = append(rates, float64(c.events)/r.cpu.Seconds())
+	}
+	slices.Sort(rates)
+	return (rates[(len(rates)-1)/2] + rates[len(rates)/2]) / 2
+}
+
+func peakMiB(rounds []cost) (peak int64) {
+	for _, r := range rounds {
+		peak = max(peak, r.peakBytes>>20)
+	}
+	return peak
+}
+
+func (c *config) progress(o *outcome) string {
+	line := fmt.Sprintf("%-3s %7d rows; k events per CPU second:", o.name, o.rows)
+	for i, rounds := range [][]cost{o.ayder, o.flink, o.blackhole} {
+		if rounds != nil {
+			line += []string{" Ayder", ", Flink", ", without a sink"}[i]
+		}
+		for _, r := range rounds {
+			line += fmt.Sprintf(" %.0f", c.rate([]cost{r})/1000)
+		}
+	}
+	return line
+}
+
+func (c *config) table(all []*outcome) string {
+	var b strings.Builder
+	b.WriteString("| Query | Rows | Ayder | Flink | Ratio | Flink without a sink | Ratio |")
+	b.WriteString(" Ayder's memory | Flink's memory |\n|---|--:|--:|--:|--:|--:|--:|--:|--:|\n")
+	rates := func(ours, flink, blackhole float64) string {
+		return fmt.Sprintf("%.0f k | %.0f k | %.1f | %.0f k | %.1f",
+			ours/1000, flink/1000, ours/flink, blackhole/1000, ours/blackhole)
+	}
+	for _, o := range all {
+		fmt.Fprintf(&b, "| %s, %s | %s | %s | %d MiB | %d MiB |\n", o.name, o.title, withCommas(o.rows),
+			rates(c.rate(o.ayder), c.rate(o.flink), c.rate(o.blackhole)), peakMiB(o.ayder), peakMiB(o.flink))
+	}
+	mean := func(rounds func(*outcome) []cost) float64 {
+		var logs float64
+		for _, o := range all {
+			logs += math.Log(c.rate(rounds(o)))
+		}
+		return math.Exp(logs / float64(len(all)))
+	}
+	fmt.Fprintf(&b, "| **Geometric mean** | | %s | | |\n", rates(
+		mean(func(o *outcome) []cost { return o.ayder }),
+		mean(func(o *outcome) []cost { return o.flink }),
+		mean(func(o *outcome) []cost { return o.blackhole })))
+	return b.String()
+}
+
+// losses names the queries in which Ayder is behind Flink, or behind its target.
+func (c *config) losses(all []*outcome) (text string) {
+	list := func(what string, applies func(ours float64, o *outcome) bool) {
+		var names []string
+		for _, o := range all {
+			if applies(c.rate(o.ayder), o) {
+				names = append(names, o.name)
+			}
+		}
+		text += "- " + what + ": " + cmp.Or(strings.Join(names, ", "), "none") + ".\n"
+	}
+	list("Queries in which Flink is faster", func(ours float64, o *outcome) bool { return ours < c.rate(o.flink) })
+	list("Those in which it is faster without a sink",
+		func(ours float64, o *outcome) bool { return ours < c.rate(o.blackhole) })
+	list("Those in which Ayder is less than twice as fast",
+		func(ours float64, o *outcome) bool { return ours < target*c.rate(o.flink) })
+	return text
+}
+
+func (b *bench) pageOf(all []*outcome) string {
+	version, _ := exec.Command(b.ayder, "version").Output()
+	ayder, _, _ := strings.Cut(string(version), "\n")
+	cpuInfo, _ := os.ReadFile("/proc/cpuinfo")
+	processor := runtime.GOARCH
+	if m := regexp.MustCompile(`model name\s*: (.+)`).FindSubmatch(cpuInfo); m != nil {
+		processor = string(m[1])
+	}
+	return strings.NewReplacer(
+		"{origin}", fmt.Sprintf("%s and %s. Measured on %s, on %s, %d cores.",
+			ayder, b.flink.version, time.Now().Format(time.DateOnly), processor, runtime.NumCPU()),
+		"{table}", b.table(all), "{losses}", b.losses(all), "{heap}", b.heap,
+		"{events}", withCommas(b.events), "{rate}", withCommas(b.perSecond), "{rounds}", strconv.Itoa(b.rounds),
+	).Replace(pageText)
+}
+
+func withCommas(n int) string {
+	if n < 1000 {
+		return strconv.Itoa(n)
+	}
+	return fmt.Sprintf("%s,%03d", withCommas(n/1000), n%1000)
+}
