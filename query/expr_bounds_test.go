@@ -121,7 +121,9 @@ func TestExpressionsHaveLimitsForEachRow(t *testing.T) {
 			t.Errorf("%.60s: %d bytes are kept", text, cap(r.texts))
 		}
 	}
-	if _, folded := Fold(readExpr(`(lpad 'a' 1000000 'b')`)); folded {
-		t.Error("a long text became a constant")
+	for _, text := range []string{`(lpad 'a' 1000000 'b')`, `(regexp_matches (lpad '' 4000 'a') 'a{900}b')`} {
+		if _, folded := Fold(readExpr(text)); folded {
+			t.Errorf("%s was folded", text)
+		}
 	}
 }

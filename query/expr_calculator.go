@@ -34,6 +34,7 @@ type calculator struct {
 	texts    []byte // computed for this row; growing it leaves earlier ones where they are
 	textsMax int
 	looked   int // bytes, for this row
+	workMax  int
 
 	// For reuse.
 	canonical [2]canonicalizer
@@ -44,7 +45,7 @@ type calculator struct {
 // newCalculator reads leaves other than constants from values[slot(leaf)]. It calls unusable with an operand whose
 // type does not fit, or with an operation that has no result.
 func newCalculator(values []Value, slot func(leaf *Expr) int, unusable func(operand *Expr)) *calculator {
-	return &calculator{values: values, slot: slot, unusable: unusable, textsMax: exprTextBytesMax}
+	return &calculator{values: values, slot: slot, unusable: unusable, textsMax: exprTextBytesMax, workMax: exprWorkMax}
 }
 
 // reset begins a row, and frees the computed texts.
@@ -116,7 +117,7 @@ func (c *calculator) refuse(e *Expr) *Value {
 // spend counts work, and reports whether the row may still do it.
 func (c *calculator) spend(bytes int) bool {
 	c.looked += bytes
-	return c.looked <= exprWorkMax
+	return c.looked <= c.workMax
 }
 
 // keep takes c.texts with something appended, and returns that.
@@ -129,14 +130,14 @@ func (c *calculator) keep(texts []byte) []byte {
 // text is keep for a text of any length.
 func (c *calculator) text(texts []byte) Value {
 	if len(texts) > c.textsMax {
-		c.looked += exprWorkMax + 1 // or each function of the row might make as much in vain
+		c.looked += c.workMax + 1 // or each function of the row might make as much in vain
 		return unfit
 	}
 	return StringValue(c.keep(texts))
 }
 
 // Fold is the value of a checked expression whose leaves are all constants. It owns its memory. An expression that is
-// unusable is not folded, so that it is counted when it runs; nor is one that would make a long text.
+// unusable is not folded, so that it is counted when it runs; nor is one that takes much memory or time.
 func Fold(e *Expr) (Value, bool) {
 	ok := true
 	c := calculator{unusable: func(*Expr) { ok = false }, textsMax: foldedBytesMax}
@@ -147,6 +148,7 @@ func Fold(e *Expr) (Value, bool) {
 	if !ok {
 		return Value{}, false
 	}
+	c.workMax = c.textsMax * (exprWorkMax / exprTextBytesMax)
 	v := *c.value(e)()
 	return v.clone(), ok
 }

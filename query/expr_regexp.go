@@ -13,12 +13,20 @@ const (
 	regexpBytesMax = 1000
 	regexpSizeMax  = 1000 // instructions, of which a large class of characters counts as many
 	regexpStepWork = 4    // what an instruction costs for a byte of text, in bytes that could have been read instead
+
+	// regexpWideRangesMax bounds the time to compile: where case is ignored, each character of a range is looked at.
+	regexpWideRangesMax = 4
+)
+
+// These may find too much, but not too little.
+var (
+	ignoresCase = regexp.MustCompile(`\(\?[a-zA-Z]*i`)
+	wideRange   = regexp.MustCompile(`-(\\x\{|[^\x00-\x{7FF}])`)
 )
 
 // pattern is a regular expression in RE2's syntax. A search takes time in proportion to the text and to cost.
 type pattern struct {
 	*regexp.Regexp
-	source string // complete in itself, so that it can be a part of another
 	cost   int
 	global bool
 }
@@ -36,14 +44,14 @@ func preparePattern(e *Expr, optionsAt int, allowed string) (*pattern, error) {
 	if strings.Trim(options, allowed) != "" {
 		return nil, exprError(e.Args[optionsAt], "the options of %s are the letters of '%s'", e.Op, allowed)
 	}
-	flags := syntax.Perl
+	flags := ""
 	if strings.LastIndexByte(options, 'i') > strings.LastIndexByte(options, 'c') {
-		flags |= syntax.FoldCase
+		flags += "(?i)"
 	}
 	if strings.Contains(options, "s") {
-		flags |= syntax.DotNL
+		flags += "(?s)"
 	}
-	p, err := compilePattern(source, flags)
+	p, err := compilePattern(flags, source)
 	if err != nil {
 		return nil, exprError(e.Args[1], "%v", err)
 	}
@@ -51,12 +59,16 @@ func preparePattern(e *Expr, optionsAt int, allowed string) (*pattern, error) {
 	return p, nil
 }
 
-func compilePattern(source string, flags syntax.Flags) (*pattern, error) {
+func compilePattern(flags, source string) (*pattern, error) {
 	tooLarge := errors.New("the regular expression is too large")
 	if len(source) > regexpBytesMax {
 		return nil, tooLarge
 	}
-	tree, err := syntax.Parse(source, flags)
+	source = flags + source
+	if ignoresCase.MatchString(source) && len(wideRange.FindAllString(source, -1)) > regexpWideRangesMax {
+		return nil, tooLarge
+	}
+	tree, err := syntax.Parse(source, syntax.Perl)
 	if err != nil {
 		return nil, err
 	}
@@ -71,8 +83,8 @@ func compilePattern(source string, flags syntax.Flags) (*pattern, error) {
 	if size > regexpSizeMax {
 		return nil, tooLarge
 	}
-	p := &pattern{source: tree.String(), cost: regexpStepWork * len(program.Inst)}
-	p.Regexp, err = regexp.Compile(p.source)
+	p := &pattern{cost: regexpStepWork * len(program.Inst)}
+	p.Regexp, err = regexp.Compile(source)
 	return p, err
 }
 
@@ -118,7 +130,10 @@ func prepareRegexpReplace(e *Expr) (evalFunc, error) {
 	}
 	r := &replacer{pattern: p}
 	if p.global {
-		if r.later, err = regexp.Compile("(?s:.)(" + p.source + ")"); err != nil {
+		if r.later, err = regexp.Compile("(?s:.)(" + p.String() + ")"); err != nil {
+			r.later, err = regexp.Compile("(?s:.)(" + p.String() + `\E)`) // it ends in a quotation that is not closed
+		}
+		if err != nil {
 			return nil, exprError(e.Args[1], "%v", err)
 		}
 	}
