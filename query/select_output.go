@@ -173,6 +173,7 @@ type groupRow struct {
 	values []Value
 	calc   *calculator
 	having func() bool
+	digits []byte // of the group's decimals
 }
 
 func newGroupRow(p *Program, counts *selectCounts) *groupRow {
@@ -201,8 +202,9 @@ func (r *groupRow) read(a *aggregation) bool {
 	r.counts.row++
 	g, cells := a.next(), a.cellsOfNext()
 	key := codec.NewReader(a.keys.get(g.key))
+	r.digits = r.digits[:0]
 	for i := range r.Groups {
-		r.values[i] = readValue(&key)
+		r.values[i] = r.exactly(readValue(&key))
 	}
 	for i := range r.Aggregates {
 		v, fits := a.result(cells, i)
@@ -213,4 +215,17 @@ func (r *groupRow) read(a *aggregation) bool {
 	}
 	r.values[len(r.values)-2], r.values[len(r.values)-1] = timeOfMs(g.start), timeOfMs(g.end)
 	return r.having()
+}
+
+// exactly makes a decimal of a short fraction. A key holds 1.1 as a float, with which arithmetic would be rounded.
+func (r *groupRow) exactly(v Value) Value {
+	if v.kind != Float {
+		return v
+	}
+	from := len(r.digits)
+	r.digits = appendFloat(r.digits, v.Float())
+	if short := NumberValue(r.digits[from:]); short.places > 0 {
+		return short
+	}
+	return v
 }

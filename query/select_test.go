@@ -130,6 +130,7 @@ func TestSelectGivesRowsAndSaysWhatItLeftOut(t *testing.T) {
 				"AND p._time BETWEEN o._time AND o._time + INTERVAL '1 second'", "id", "", "",
 			[]string{"never match", skipped},
 		},
+		{"SELECT price * 3 AS p FROM orders WHERE id = 1 GROUP BY price", "p", `{"p":0.3}`, "", []string{skipped}},
 		{"SELECT count(*) AS n, max(id) AS m FROM empty", "n m", `{"n":0,"m":null}`, `"scanned":0`, nil},
 	} {
 		found, rows := shop.run(t, c.statement, query.Limits{})
