@@ -68,6 +68,8 @@ type Source struct {
 	AllowedLatenessMs *int64 `json:"allowed_lateness_ms"` // how far past ToTsMs a partition is read
 	// Without AllowedLatenessMs, a message before ToTsMs is read however late it was stored.
 	ExactRange bool `json:"-"`
+	// No message before this offset is wanted. Unlike Offset, it need not be in a partition.
+	LeastOffset uint64 `json:"-"`
 
 	searched [2]map[string]uint64 // the offsets between which a search looks
 }

@@ -69,6 +69,7 @@ func (in *Input) begin(t *engine.Topic, partition uint32) (extent, error) {
 			return s, &problem.Absent{Err: s.refusal(problem.OffsetOutOfRange, st), Shard: p.Shard()}
 		}
 	}
+	s.first = max(s.first, min(in.source.LeastOffset, s.end))
 	if in.source.Start == "latest" {
 		s.first = s.end
 	}

@@ -3,6 +3,7 @@ package sql
 import (
 	"encoding/json"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -47,11 +48,12 @@ type facts struct {
 }
 
 // size is that of an expression with everything expanded.
-type size struct{ nodes, bytes int }
+type size struct{ nodes, bytes, regexpBytes int }
 
 func (s *size) add(other size) {
 	s.nodes += other.nodes
 	s.bytes += other.bytes
+	s.regexpBytes += other.regexpBytes
 }
 
 // perGroup reports whether the expression has a value only after grouping.
@@ -114,7 +116,7 @@ func (b *binder) query(s *statementSyntax, st *Statement) {
 // note records the facts of a new expression, whose arguments have theirs.
 func (b *binder) note(e *query.Expr) *query.Expr {
 	f := facts{
-		size:      size{1, len(e.Value.Text())},
+		size:      size{nodes: 1, bytes: len(e.Value.Text())},
 		aggregate: e.Op == query.OpAggregate,
 		window:    e.Op == query.OpWindowStart || e.Op == query.OpWindowEnd,
 	}
@@ -127,6 +129,9 @@ func (b *binder) note(e *query.Expr) *query.Expr {
 	}
 	if e.Op == query.OpField || e.Op == query.OpMeta {
 		f.tables = 1 << e.Table
+	}
+	if isRegexp(e.Op) && len(e.Args) > 1 {
+		f.regexpBytes = len(e.Args[1].Value.Text())
 	}
 	for _, arg := range e.Args {
 		of := b.facts[arg]
@@ -152,6 +157,8 @@ func (b *binder) checkSize(at int, s size) {
 		b.fail(at, "the statement has more than %d operators and operands, %s", query.ItemsMax, expanded)
 	case s.bytes > constantBytesMax:
 		b.fail(at, "the statement's constants have more than %d bytes, %s", constantBytesMax, expanded)
+	case s.regexpBytes > regexpBytesMax:
+		b.fail(at, "the statement's regular expressions have more than %d bytes, %s", regexpBytesMax, expanded)
 	}
 }
 
@@ -186,7 +193,7 @@ func (b *binder) leaf(n *node, e query.Expr) *query.Expr {
 }
 
 func (b *binder) constant(n *node, v query.Value) *query.Expr {
-	b.spend(n.at, v)
+	b.spend(n.at, len(v.Text()))
 	if b.err != nil {
 		return b.null(n.at)
 	}
@@ -194,8 +201,8 @@ func (b *binder) constant(n *node, v query.Value) *query.Expr {
 }
 
 // spend bounds the work on constants, also on those that folding removes from the plan.
-func (b *binder) spend(at int, v query.Value) {
-	b.folded += len(v.Text())
+func (b *binder) spend(at, bytes int) {
+	b.folded += bytes
 	b.checkSize(at, size{bytes: b.folded})
 }
 
@@ -205,20 +212,28 @@ func (b *binder) null(at int) *query.Expr {
 
 func isConstant(e *query.Expr) bool { return e.Op == query.OpConstant }
 
+func isRegexp(op string) bool { return strings.HasPrefix(op, "regexp_") }
+
+var searches = []string{"like", "ilike", "trim", "ltrim", "rtrim"}
+
 // apply makes an operator or a function, or its value if its arguments are constants.
 func (b *binder) apply(n *node, op string, args ...*query.Expr) *query.Expr {
 	e := b.note(&query.Expr{Op: op, Args: args, Text: b.textOf(n), At: n.at})
 	if b.err != nil {
 		return b.null(n.at)
 	}
+	bytes := 0
 	for _, arg := range args {
 		if !isConstant(arg) {
 			return e
 		}
+		bytes += len(arg.Value.Text())
 	}
-	for _, arg := range args {
-		b.spend(n.at, arg.Value)
+	// A search may take the product of its arguments' lengths, and only a run can be stopped.
+	if isRegexp(op) || bytes > searchedBytesMax && slices.Contains(searches, op) {
+		return e
 	}
+	b.spend(n.at, bytes)
 	if b.check(e); b.err != nil {
 		return b.null(n.at)
 	}
@@ -330,8 +345,11 @@ func (b *binder) interval(n *node, amount *query.Expr) *query.Expr {
 		b.fail(n.at, "this interval needs a unit, as in INTERVAL %s SECONDS", brief(amount.Text))
 		return amount
 	}
-	unit := b.parseInterval(n, "1 "+n.name)
+	unit, given := b.parseInterval(n, "1 "+n.name), amount
 	amount = b.apply(n, "cast", amount, b.constant(n, textValue("double")))
+	if isConstant(given) && !isConstant(amount) {
+		b.fail(given.At, "an interval with a unit needs a number, as in INTERVAL '5' MINUTES")
+	}
 	if !strings.HasPrefix(n.name, "second") && !strings.HasPrefix(n.name, "millisecond") {
 		amount = b.apply(n, "trunc", amount) // as in DuckDB: INTERVAL 1.5 HOURS is one hour
 	}

@@ -19,6 +19,8 @@ var aggregateNames = map[string]string{
 	"approx_quantile": "approx_quantile",
 }
 
+var ofNumbers = []string{"sum", "avg", "approx_quantile"}
+
 // clockTypes are the functions that read the clock, with the type that each casts it to.
 var clockTypes = map[string]string{
 	"now": "", "current_timestamp": "", "get_current_timestamp": "", "transaction_timestamp": "",
@@ -143,6 +145,9 @@ func (b *binder) aggregateCall(n *node, s scope) query.AggregateCall {
 	switch first := call.Args[0]; {
 	case call.Name == "count" && isConstant(first) && first.Value.Kind() > query.Null:
 		call.Args = nil
+	case isConstant(first) && first.Value.Kind() == query.String && slices.Contains(ofNumbers, call.Name):
+		b.fail(first.At, "%s needs numbers, and %s is text: write a column without single quotes",
+			n.name, brief(first.Text))
 	case call.Name == "count_if": // a sum, because it is NULL where no condition is true or false
 		one, zero := b.constant(n, query.IntValue(1)), b.constant(n, query.IntValue(0))
 		call.Name = "sum"

@@ -8,9 +8,11 @@ import (
 )
 
 func (b *binder) bindGroups() {
-	for _, n := range b.syntax.groups {
+	for i, n := range b.syntax.groups {
 		switch {
 		case b.err != nil:
+		case i == query.ColumnsMax:
+			b.fail(n.at, "GROUP BY has more than %d terms", query.ColumnsMax)
 		case isWindow(n):
 			b.window(n)
 		case b.windowed && isWindowBound(n.bareName()): // as Flink has it; the window says so already
@@ -68,6 +70,8 @@ func (b *binder) addGroup(at int, e *query.Expr, name string) {
 		b.plan.Groups = append(b.plan.Groups, query.Column{Name: names.add(name), Expr: b.root(e)})
 	}
 }
+
+const addWindow = "add a window such as TUMBLE(_time, INTERVAL '1 minute') to GROUP BY"
 
 var windowUsages = map[string]string{
 	"tumble":  "TUMBLE(time, size), as in TUMBLE(_time, INTERVAL '1 minute')",
@@ -193,7 +197,7 @@ func (b *binder) ofGroups(e *query.Expr) *query.Expr {
 func (b *binder) ungrouped(e *query.Expr) {
 	text := brief(e.Text)
 	if isWindowBound(text) {
-		b.fail(e.At, "%s needs a window: add %s to GROUP BY", text, windowUsages["tumble"])
+		b.fail(e.At, "%s needs a window: %s", text, addWindow)
 	}
 	var known []string
 	for _, g := range b.plan.Groups {

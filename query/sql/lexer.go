@@ -45,7 +45,9 @@ func lex(r *reporter) (tokens []token) {
 		at := l.at
 		t := l.token()
 		t.at, t.end, end = at, l.at, l.at
-		tokens = append(tokens, t)
+		if tokens = append(tokens, t); len(tokens) > tokensMax {
+			l.fail(at, "the statement has more than %d words, values and symbols", tokensMax)
+		}
 	}
 	return append(tokens, token{at: end, end: end})
 }

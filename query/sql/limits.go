@@ -3,10 +3,13 @@ package sql
 // TextBytesMax is the length of a statement.
 const TextBytesMax = 256 << 10
 
-// The other limits are those of the JSON form, which package query has.
+// Package query has the limits that the JSON form shares.
 const (
+	tokensMax        = 60_000
 	heightMax        = 256     // operators above each other, as in a + b + c
 	constantBytesMax = 4 << 20 // of all constants, each as often as it is used
+	regexpBytesMax   = 4 << 10 // of all regular expressions, counted likewise: compiling them is slow
+	searchedBytesMax = 256     // of the arguments of a search that is folded
 	paramsMax        = 10_000
 	lookupsMax       = 8
 	rowCountMax      = 1 << 53 // LIMIT and OFFSET

@@ -114,8 +114,7 @@ func spell(name string) string {
 
 func (b *binder) column(n *node, s scope) *query.Expr {
 	if s.constant {
-		b.fail(n.at, "%s must be a constant, and %s is a column: write text in single quotes",
-			s.clause, brief(b.textOf(n)))
+		b.fail(n.at, "%s must be a constant, such as 1 or 'text', and %s is a column", s.clause, brief(b.textOf(n)))
 		return b.null(n.at)
 	}
 	if name := n.bareName(); name != "" {

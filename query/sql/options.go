@@ -131,7 +131,6 @@ func (b *binder) checkContinuous() {
 	case plan.Offset > 0:
 		what, at = "OFFSET", s.offset.at
 	}
-	const addWindow = "add a window such as TUMBLE(_time, INTERVAL '1 minute') to GROUP BY"
 	switch {
 	case plan.Window == nil && plan.Grouped && !s.distinct.given():
 		b.fail(b.groupingAt(), "updating results are not supported: to aggregate in a pipeline, "+addWindow)

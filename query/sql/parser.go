@@ -110,7 +110,7 @@ func (p *parser) unexpected(wanted string) {
 	case t.kind == symbolToken && t.key == "":
 		hint = `: write a name that begins with a digit in double quotes, and a duration as INTERVAL '5 minutes'`
 	case t.key == ":":
-		hint = ": parameters are $1, $2 and so on, and a cast is x::type"
+		found, hint = "a colon", ": parameters are $1, $2 and so on, and a cast is x::type"
 	}
 	if hint == "" && p.afterAlias == p.next && before.kind == wordToken {
 		if near := typo.Nearest(brief(before.text), afterAlias); near != "" && len(before.text) > 2 {

@@ -248,6 +248,9 @@ func (p *parser) noExpression() {
 	p.refuse(noLists, "[")
 	p.refuse(noSubqueries, "SELECT")
 	p.refuse("ALL (...) is not supported: write NOT IN (...), or AND", "ALL", "(")
+	if t.key == "FROM" && p.previous().key == "SELECT" && !p.sees("FROM", "FROM") && !p.sees("FROM", ",") {
+		p.fail(t.at, "expected columns or * before FROM")
+	}
 	if reserved[t.key] {
 		p.fail(t.at, `expected an expression, found %s: if that is a field, write "%[1]s"`, t.text)
 	}
@@ -419,7 +422,7 @@ func (p *parser) call() *node {
 	t := p.advance()
 	function := strings.ToLower(t.key)
 	if hint, ok := otherFunctions[function]; ok && p.peekAt(1).key != "SELECT" {
-		p.fail(t.at, "%s is not supported: %s", function, hint)
+		p.fail(t.at, "%s is not supported: %s", t.text, hint)
 	}
 	p.open()
 	var args []*node

@@ -77,7 +77,7 @@ func (b *binder) ordinal(n *node, clause string) *query.Expr {
 	case n.op != literalNode:
 		return nil
 	case v.Kind() == query.String:
-		b.fail(n.at, "%s a constant text has no effect: write a column as %s", clause, spell(string(v.Text())))
+		b.fail(n.at, "%s a constant text has no effect: write the column without single quotes", clause)
 	case v.Kind() != query.Int:
 		b.fail(n.at, "%s a constant has no effect", clause)
 	case v.Int() > 0 && slices.ContainsFunc(b.outputs[:min(v.Int(), int64(len(b.outputs)))], output.isStar):

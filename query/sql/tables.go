@@ -78,7 +78,7 @@ func (b *binder) finishTables(c conditions) {
 				"That of a pipeline goes after its INTO topic")
 		}
 		if err := t.Check(); err != nil {
-			b.fail(t.At, "%v", err)
+			b.fail(t.At, "%s", strings.TrimPrefix(err.Error(), "source.decode."))
 		}
 	}
 	b.plan.From = b.tables[:streams:streams]
@@ -100,32 +100,26 @@ func (r *bounds) narrowNear(other bounds, distance int64) {
 	}
 }
 
-// ends returns the bounds as a source has them.
-func (r bounds) ends() (from, to *uint64) {
-	if r.from > 0 {
-		from = new(uint64(r.from))
+// end is the upper bound as a source has it.
+func (r bounds) end() *uint64 {
+	if r.to == unbounded {
+		return nil
 	}
-	if r.to != unbounded {
-		to = new(uint64(max(r.to, r.from)))
-	}
-	return from, to
+	return new(uint64(max(r.to, r.from)))
 }
 
 type sourceRange struct{ times, offsets, partitions bounds }
 
 func (r sourceRange) applyTo(s *query.Source) {
-	if s.Start == "latest" { // then the lower bounds only filter
-		r.times.from, r.offsets.from = 0, 0
+	if r.times.from > 0 && s.Start != "latest" { // after the latest message, the bound only filters
+		s.FromTsMs, s.Start = new(uint64(r.times.from)), ""
 	}
-	s.FromTsMs, s.ToTsMs = r.times.ends()
+	s.ToTsMs, s.LeastOffset = r.times.end(), uint64(r.offsets.from)
 	if p := r.partitions; s.Pattern == "" && p.to == p.from+1 && p.from <= math.MaxUint32 {
 		s.GivenPartition = &p.from
 	}
 	if s.Pattern == "" {
-		_, s.ToOffset = r.offsets.ends()
-	}
-	if s.FromTsMs != nil || s.Offset != nil {
-		s.Start = ""
+		s.ToOffset = r.offsets.end()
 	}
 }
 

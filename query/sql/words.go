@@ -30,15 +30,14 @@ var units = wordSet(`MICROSECOND MILLISECOND SECOND MINUTE HOUR DAY WEEK MONTH Q
 var literalTypes = wordSet("DATE DATETIME TIME TIMESTAMP TIMESTAMPTZ")
 
 const (
-	noSubqueries = "subqueries are not supported: write the inner query to a topic with CREATE PIPELINE, and read that"
-	noOver       = "window functions (OVER) are not supported: group by TUMBLE, HOP or SESSION, and rank with " +
-		"ORDER BY and LIMIT n PER WINDOW"
+	noSubqueries   = "subqueries are not supported: write the inner query to a topic with CREATE PIPELINE, and read that"
+	inPlaceOfOver  = "group by TUMBLE, HOP or SESSION, and rank with ORDER BY and LIMIT n PER WINDOW"
 	noWindowTables = "window table functions are not supported: read the topic itself, and write " +
 		"GROUP BY TUMBLE(time, INTERVAL '1 minute')"
 	noGroupingSets = "ROLLUP, CUBE and GROUPING SETS are not supported: run one query for each grouping"
 	noArrows       = "the operators -> and ->> are not supported: write a nested field as a.b, and an element as a[1]"
 	noBits         = "bitwise operators are not supported"
-	noRegexp       = "this operator is not supported: write LIKE, or regexp_matches(text, pattern)"
+	noRegexp       = "SIMILAR TO, GLOB, REGEXP and ~ are not supported: write LIKE, or regexp_matches(text, pattern)"
 	noLists        = "lists, rows and structs cannot be built: name each value by itself"
 	joinForms      = "write JOIN ... ON with a key and a time interval, or JOIN TABLE ... ON for a lookup"
 	noChanges      = "a topic's messages are only produced and read. To keep writing the rows of a query to a " +
@@ -52,7 +51,7 @@ var refusals = map[string]string{
 		"by itself",
 	"INTERSECT":       "INTERSECT is not supported: " + joinForms,
 	"EXCEPT":          "EXCEPT is not supported: write a LEFT JOIN, and keep the rows whose right side IS NULL",
-	"OVER":            noOver,
+	"OVER":            "window functions (OVER) are not supported: " + inPlaceOfOver,
 	"QUALIFY":         "QUALIFY is not supported: rank with ORDER BY and LIMIT n PER WINDOW, or use arg_max",
 	"WINDOW":          "the WINDOW clause is not supported: write GROUP BY TUMBLE(time, size), HOP or SESSION",
 	"EMIT":            "EMIT is not supported: for continuous results, write CREATE PIPELINE name INTO topic AS SELECT",
@@ -143,14 +142,14 @@ var otherFunctions = func() map[string]string {
 		{"bool_and bool_or every", "write min(condition) or max(condition)"},
 		{"array_agg list string_agg group_concat listagg collect_list histogram mode product", aggregatesAre},
 		{"corr covar_pop covar_samp bit_and bit_or bit_xor entropy kurtosis skewness mad topk", aggregatesAre},
-		{"row_number rank dense_rank ntile lag lead", noOver},
+		{"row_number rank dense_rank ntile lag lead", inPlaceOfOver},
 		{"tumble_start hop_start session_start", "write window_start"},
 		{"tumble_end hop_end session_end", "write window_end"},
-		{"rollup cube grouping", noGroupingSets},
+		{"rollup cube grouping", "run one query for each grouping"},
 		{"unnest explode", "a message gives one row. Name an element as items[1]"},
 		{"random uuid gen_random_uuid", "the same messages must give the same rows"},
 		{"any some", "write IN (...)"},
-		{"row struct_pack list_value", noLists},
+		{"row struct_pack list_value", "name each value by itself"},
 	} {
 		for function := range strings.FieldsSeq(group[0]) {
 			hints[function] = group[1]
