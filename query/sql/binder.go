@@ -131,7 +131,7 @@ func (b *binder) note(e *query.Expr) *query.Expr {
 		f.tables = 1 << e.Table
 	}
 	if isRegexp(e.Op) && len(e.Args) > 1 {
-		f.regexpBytes = len(e.Args[1].Value.Text())
+		f.regexpBytes = max(len(e.Args[1].Value.Text()), regexpBytesMin)
 	}
 	for _, arg := range e.Args {
 		of := b.facts[arg]
@@ -158,7 +158,8 @@ func (b *binder) checkSize(at int, s size) {
 	case s.bytes > constantBytesMax:
 		b.fail(at, "the statement's constants have more than %d bytes, %s", constantBytesMax, expanded)
 	case s.regexpBytes > regexpBytesMax:
-		b.fail(at, "the statement's regular expressions have more than %d bytes, %s", regexpBytesMax, expanded)
+		b.fail(at, "the statement has more than %d regular expressions, or %d bytes of them, %s",
+			regexpBytesMax/regexpBytesMin, regexpBytesMax, expanded)
 	}
 }
 
@@ -166,7 +167,8 @@ func (b *binder) checkSize(at int, s size) {
 func (b *binder) root(e *query.Expr) *query.Expr {
 	b.total.add(b.facts[e].size)
 	b.checkSize(e.At, b.total)
-	if b.check(e); b.err != nil {
+	b.check(e)
+	if b.err != nil {
 		return b.null(e.At)
 	}
 	return e
@@ -230,11 +232,12 @@ func (b *binder) apply(n *node, op string, args ...*query.Expr) *query.Expr {
 		bytes += len(arg.Value.Text())
 	}
 	// A search may take the product of its arguments' lengths, and only a run can be stopped.
-	if isRegexp(op) || bytes > searchedBytesMax && slices.Contains(searches, op) {
+	if isRegexp(op) || (bytes > searchedBytesMax && slices.Contains(searches, op)) {
 		return e
 	}
 	b.spend(n.at, bytes)
-	if b.check(e); b.err != nil {
+	b.check(e)
+	if b.err != nil {
 		return b.null(n.at)
 	}
 	if v, ok := query.Fold(e); ok {
@@ -261,7 +264,8 @@ func (b *binder) expr(n *node, s scope) *query.Expr {
 		b.fail(n.at, "* can stand only by itself after SELECT, and in count(*)")
 		return b.null(n.at)
 	case "in":
-		if b.listValues += len(n.args) - 1; b.listValues > query.ListValuesMax {
+		b.listValues += len(n.args) - 1
+		if b.listValues > query.ListValuesMax {
 			b.fail(n.at, "the lists of IN have more than %d values", query.ListValuesMax)
 		}
 	}

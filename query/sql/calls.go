@@ -84,7 +84,7 @@ func (b *binder) aggregate(n *node, s scope) *query.Expr {
 	case !s.perGroup:
 		b.fail(n.at, "an aggregate cannot be in %s", s.clause)
 	}
-	s.clause, s.rule, s.perGroup, s.inAggregate = "an aggregate", refuseAlias, false, true
+	s = scope{clause: "an aggregate", tables: s.tables, aliases: s.aliases, inAggregate: true}
 	call := b.aggregateCall(n, s)
 	if n.filter != nil && b.err == nil {
 		if len(call.Args) == 0 {

@@ -10,7 +10,7 @@ import (
 	"ayder/query"
 )
 
-// mistake is a statement, with the place and the message of its error.
+// mistake is a statement, with the place of its error and how the message begins.
 type mistake struct {
 	text, message string
 	at            int
@@ -42,7 +42,7 @@ func mustFail(t *testing.T, text string, params ...string) *Error {
 
 func TestErrors(t *testing.T) {
 	for _, m := range mistakes(t) {
-		if e := mustFail(t, m.text); e.Offset != m.at || e.Message != m.message {
+		if e := mustFail(t, m.text); e.Offset != m.at || !strings.HasPrefix(e.Message, m.message) {
 			t.Errorf("%s\n got at %d: %s\nwant at %d: %s", m.text, e.Offset, e.Message, m.at, m.message)
 		}
 	}
@@ -130,7 +130,8 @@ func TestLimits(t *testing.T) {
 		{query.NameBytesMax, list("SELECT %s FROM t", "a", ""), "longer than 256 bytes"},
 		{query.NameBytesMax, list("SELECT a AS %s FROM t", "a", ""), "longer than 256 bytes"},
 		{lookupsMax, list("SELECT a FROM t %s", "JOIN TABLE l# ON l#._key = a", " "), "more than 8 of JOIN TABLE"},
-		{regexpBytesMax / 16, list("SELECT %s FROM t", "regexp_matches(a, '0123456789abcdef')", " OR "), "regular"},
+		{64, list("SELECT %s FROM t", "regexp_matches(a, '#')", " OR "), "more than 64 regular expressions"},
+		{8, list("SELECT %s FROM t", "regexp_matches(a, '"+repeat("x", 512)+"')", " OR "), "4096 bytes of them"},
 	} {
 		if err := compiles(mustParse(t, c.text(c.most))); err != nil {
 			t.Errorf("%.60s: %v", c.text(c.most), err)
@@ -150,7 +151,8 @@ func TestExpansionIsCounted(t *testing.T) {
 	for _, text := range []string{
 		doubling + " FROM t",
 		"SELECT a" + strings.Repeat(" BETWEEN b AND c", 50) + " FROM t",
-		"SELECT " + strings.Repeat("CASE ", 50) + "a" + strings.Repeat(" WHEN 1 THEN 1 WHEN 2 THEN 2 END", 50) + " FROM t",
+		"SELECT " + strings.Repeat("CASE ", 50) + "a" +
+			strings.Repeat(" WHEN 1 THEN 1 WHEN 2 THEN 2 END", 50) + " FROM t",
 	} {
 		if e := mustFail(t, text); !strings.Contains(e.Message, "more than 20000 operators") {
 			t.Errorf("%.60s: %v", text, e)

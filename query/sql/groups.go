@@ -157,8 +157,10 @@ func (b *binder) distinct() {
 	}
 	var follows func(e *query.Expr) bool
 	follows = func(e *query.Expr) bool {
-		return selected[b.facts[e].id] || isConstant(e) ||
-			!e.IsLeaf() && !slices.ContainsFunc(e.Args, func(arg *query.Expr) bool { return !follows(arg) })
+		if selected[b.facts[e].id] || isConstant(e) {
+			return true
+		}
+		return !e.IsLeaf() && !slices.ContainsFunc(e.Args, func(arg *query.Expr) bool { return !follows(arg) })
 	}
 	for _, key := range b.plan.Order {
 		if !follows(key.Expr) {
@@ -166,7 +168,8 @@ func (b *binder) distinct() {
 				brief(key.Expr.Text))
 		}
 	}
-	if b.plan.Distinct = b.plan.Grouped; !b.plan.Grouped {
+	b.plan.Distinct = b.plan.Grouped
+	if !b.plan.Grouped {
 		b.plan.Grouped = true
 		for i, o := range b.outputs {
 			b.addGroup(b.syntax.items[i].expr.at, o.expr, o.name)

@@ -113,13 +113,15 @@ func (b *binder) intervalJoin(on, where []*query.Expr) (rest []*query.Expr) {
 	}
 	var others []*query.Expr
 	for _, e := range on {
-		if tables := b.facts[e].tables; tables == leftTable && !t.left || tables == rightTable && !t.right {
+		tables := b.facts[e].tables
+		if (tables == leftTable && !t.left) || (tables == rightTable && !t.right) {
 			filters[tables-1] = append(filters[tables-1], e)
 		} else if !b.addKey(j, e) {
 			others = append(others, e)
 		}
 	}
-	j.On, j.Sides[0].Filter, j.Sides[1].Filter = allOf(others), allOf(filters[0]), allOf(filters[1])
+	j.On = allOf(others)
+	j.Sides[0].Filter, j.Sides[1].Filter = allOf(filters[0]), allOf(filters[1])
 	if j.Sides[0].Keys == nil {
 		b.fail(t.on.at, "a join without a key is not supported: add a condition such as %s = %s, with AND",
 			b.qualified(0, "id"), b.qualified(1, "id"))
@@ -178,11 +180,11 @@ func (b *binder) joinInterval(j *query.IntervalJoin, on []*query.Expr) {
 		}
 	}
 	at := b.syntax.tables[1].on.at
-	switch left := b.qualified(0, query.MetaTime); {
+	switch {
 	case best == nil:
 		b.fail(at, "a join without a time interval is not supported: add AND %s BETWEEN %s - INTERVAL '1 minute' AND "+
 			"%[2]s + INTERVAL '1 minute' to ON, or write JOIN TABLE to look up a compacted topic",
-			b.qualified(1, query.MetaTime), left)
+			b.qualified(1, query.MetaTime), b.qualified(0, query.MetaTime))
 	case best.sizeMs() > query.WindowMsMax:
 		b.fail(at, "the interval of a join can be at most 100 years")
 	case best.leastMs > best.maxMs:

@@ -44,7 +44,8 @@ func lex(r *reporter) (tokens []token) {
 	for l.skipSpace(); l.at < len(l.text) && l.err == nil; l.skipSpace() {
 		at := l.at
 		t := l.token()
-		t.at, t.end, end = at, l.at, l.at
+		end = l.at
+		t.at, t.end = at, end
 		if tokens = append(tokens, t); len(tokens) > tokensMax {
 			l.fail(at, "the statement has more than %d words, values and symbols", tokensMax)
 		}
@@ -103,7 +104,8 @@ func (l *lexer) skipComment() {
 			depth++
 		case strings.HasPrefix(l.rest(), "*/"):
 			l.at += 2
-			if depth--; depth == 0 {
+			depth--
+			if depth == 0 {
 				return
 			}
 		default:
@@ -208,7 +210,8 @@ func (l *lexer) number() token {
 	}
 	if rest := l.rest(); len(rest) > 1 && (rest[0] == 'e' || rest[0] == 'E') {
 		before := l.at
-		if l.at++; rest[1] == '+' || rest[1] == '-' {
+		l.at++
+		if rest[1] == '+' || rest[1] == '-' {
 			l.at++
 		}
 		if !l.digits() {

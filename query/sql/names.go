@@ -33,6 +33,11 @@ var metaNames = []string{query.MetaTopic, query.MetaPartition, query.MetaOffset,
 
 func (b *binder) scope(clause string) scope { return scope{clause: clause, tables: len(b.tables)} }
 
+// resultScope is that of a clause after grouping. It sees the items of SELECT that are bound so far.
+func (b *binder) resultScope(clause string, rule aliasRule) scope {
+	return scope{clause: clause, tables: len(b.tables), aliases: len(b.outputs), rule: rule, perGroup: true}
+}
+
 // declareNames finds the aliases, and the names that can only be fields.
 func (b *binder) declareNames() {
 	show := func(n *node) {
@@ -76,7 +81,7 @@ func (b *binder) isShown(name string) bool {
 // tableNamed finds a table by its alias, or by its topic if it has none. It returns -1 if there is none.
 func (b *binder) tableNamed(name string) int {
 	return slices.IndexFunc(b.syntax.tables, func(t tableSyntax) bool {
-		return t.alias.text == "" && t.topic.text == name || strings.EqualFold(t.alias.text, name)
+		return (t.alias.text == "" && t.topic.text == name) || strings.EqualFold(t.alias.text, name)
 	})
 }
 

@@ -110,7 +110,8 @@ func (b *binder) pipeline(s *statementSyntax, st *Statement) {
 			}
 		},
 		"open_windows": func(o option) {
-			if st.DiscardWindows = b.choice(o, "keep", "discard") == "discard"; !st.Replace {
+			st.DiscardWindows = b.choice(o, "keep", "discard") == "discard"
+			if !st.Replace {
 				b.fail(o.at, "open_windows applies only to CREATE OR REPLACE PIPELINE")
 			}
 		},

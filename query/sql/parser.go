@@ -211,7 +211,7 @@ func (p *parser) dottedName(wanted string) name {
 
 func isInTopic(t token) bool {
 	return t.kind == wordToken || t.kind == numberToken ||
-		t.kind == symbolToken && slices.Contains([]string{"", ".", "-", "*", "**"}, t.key)
+		(t.kind == symbolToken && slices.Contains([]string{"", ".", "-", "*", "**"}, t.key))
 }
 
 func (p *parser) checkName(n name) name {
@@ -253,8 +253,7 @@ func (p *parser) query() *selectSyntax {
 		p.fail(p.peek().at, "TOP is not supported: write LIMIT at the end")
 	}
 	p.list(func() {
-		// DuckDB allows a comma before FROM. In SELECT a, from FROM t, the word is meant as a column.
-		if len(s.items) == 0 || !p.sees("FROM") || p.sees("FROM", "FROM") || p.sees("FROM", ",") {
+		if len(s.items) == 0 || !p.seesFromClause() { // DuckDB allows a last comma
 			s.items = append(s.items, p.item())
 		}
 	})
@@ -278,6 +277,11 @@ func (p *parser) query() *selectSyntax {
 		p.fail(t.at, "%s is out of place: the order is FROM, JOIN, WHERE, GROUP BY, HAVING, ORDER BY, LIMIT", t.key)
 	}
 	return s
+}
+
+// seesFromClause tells the keyword FROM from a column or an alias of that name, as in SELECT a, from FROM t.
+func (p *parser) seesFromClause() bool {
+	return p.sees("FROM") && !p.sees("FROM", "FROM") && !p.sees("FROM", ",")
 }
 
 func (p *parser) item() item {
@@ -317,7 +321,7 @@ func (p *parser) alias() name {
 	switch {
 	case as && t.kind == textToken:
 		p.fail(t.at, `expected an alias, found text: write "%s" in double quotes`, brief(t.text))
-	case as && (!t.isName() || t.key == "FROM" && !p.sees("FROM", "FROM") && !p.sees("FROM", ",")):
+	case as && (!t.isName() || p.seesFromClause()):
 		p.unexpected("an alias")
 	case as:
 	case !t.isName() || reserved[t.key] || needAS[t.key] || refused:
@@ -371,7 +375,8 @@ func (p *parser) table(t tableSyntax) tableSyntax {
 		p.fail(first.at, "table functions such as %s are not supported: a table is a topic", brief(first.text))
 	}
 	t.topic = p.dottedName("a topic")
-	if t.options = p.options(); !p.sees("WITHIN") {
+	t.options = p.options()
+	if !p.sees("WITHIN") {
 		t.alias = p.alias()
 	}
 	if t.options == nil {
@@ -412,8 +417,8 @@ func (p *parser) limits(s *selectSyntax) {
 	for {
 		switch {
 		case s.limit == nil && p.accept("LIMIT"):
-			if at := p.peek().at; p.accept("ALL") {
-				s.limit = p.literal(at, query.NullValue())
+			if p.accept("ALL") {
+				s.limit = p.literal(p.previous().at, query.NullValue())
 			} else {
 				s.limit = p.expr()
 			}

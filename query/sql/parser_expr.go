@@ -67,8 +67,8 @@ func (p *parser) expr() *node { return p.operators(orLevel) }
 
 // exprOrStar also reads * and t.*, which the binder refuses inside of an expression.
 func (p *parser) exprOrStar() *node {
-	if at := p.peek().at; p.accept("*") {
-		return p.node(at, starNode)
+	if p.accept("*") {
+		return p.node(p.previous().at, starNode)
 	}
 	return p.expr()
 }
@@ -147,7 +147,8 @@ func (p *parser) is(at int, left *node) *node {
 		return p.negatedIf(key != "ISNULL", p.node(at, "is null", left))
 	}
 	not := p.accept("NOT")
-	switch t := p.peek(); {
+	t := p.peek()
+	switch {
 	case p.accept("NULL"), p.accept("UNKNOWN"):
 		return p.negatedIf(not, p.node(at, "is null", left))
 	case p.accept("TRUE"), p.accept("FALSE"):
@@ -248,7 +249,7 @@ func (p *parser) noExpression() {
 	p.refuse(noLists, "[")
 	p.refuse(noSubqueries, "SELECT")
 	p.refuse("ALL (...) is not supported: write NOT IN (...), or AND", "ALL", "(")
-	if t.key == "FROM" && p.previous().key == "SELECT" && !p.sees("FROM", "FROM") && !p.sees("FROM", ",") {
+	if p.previous().key == "SELECT" && p.seesFromClause() {
 		p.fail(t.at, "expected columns or * before FROM")
 	}
 	if reserved[t.key] {
@@ -341,7 +342,7 @@ func isUnit(t token) bool { return units[strings.TrimSuffix(t.key, "S")] }
 func (p *parser) seesInterval() bool {
 	t := p.peekAt(1)
 	return t.kind == textToken || t.kind == numberToken || t.kind == paramToken || t.key == "(" ||
-		t.key == "-" && isUnit(p.peekAt(3))
+		(t.key == "-" && isUnit(p.peekAt(3)))
 }
 
 func (p *parser) interval() *node {
@@ -394,7 +395,8 @@ func (p *parser) typeName() []*node {
 		p.accept("WITHOUT", "TIME", "ZONE")
 	}
 	args := []*node{p.textLiteral(t.at, to)}
-	if open := p.peek(); p.accept("(") {
+	open := p.peek()
+	if p.accept("(") {
 		p.list(func() {
 			if p.peek().kind != numberToken {
 				p.unexpected("a number")

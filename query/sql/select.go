@@ -17,13 +17,12 @@ type output struct {
 
 func (b *binder) bindItems() {
 	names := make(nameSet)
-	for i, item := range b.syntax.items {
+	for _, item := range b.syntax.items {
 		if item.expr.op == starNode {
 			b.outputs = append(b.outputs, output{})
 			b.star(item.expr)
 		} else {
-			s := b.scope("SELECT")
-			s.aliases, s.perGroup = i, true
+			s := b.resultScope("SELECT", refuseAlias)
 			o := output{cmp.Or(item.alias.text, b.nameOf(item.expr)), b.root(b.expr(item.expr, s))}
 			b.outputs = append(b.outputs, o)
 			b.plan.Columns = append(b.plan.Columns, query.Column{Name: names.add(o.name), Expr: o.expr})
@@ -116,9 +115,7 @@ func (b *binder) named(n *node) (found *query.Expr) {
 
 func (b *binder) bindHaving() {
 	if n := b.syntax.having; n != nil {
-		s := b.scope("HAVING")
-		s.aliases, s.rule, s.perGroup = len(b.outputs), groupFirst, true
-		b.plan.Having = b.condition(n, s)
+		b.plan.Having = b.condition(n, b.resultScope("HAVING", groupFirst))
 	}
 }
 
@@ -156,9 +153,7 @@ func (b *binder) orderTerm(n *node) *query.Expr {
 			return e
 		}
 	}
-	s := b.scope("ORDER BY")
-	s.aliases, s.rule, s.perGroup = len(b.outputs), columnFirst, true
-	return b.expr(n, s)
+	return b.expr(n, b.resultScope("ORDER BY", columnFirst))
 }
 
 func (b *binder) bindLimits() {

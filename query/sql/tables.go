@@ -136,7 +136,8 @@ func (b *binder) rangeOf(table int, conditions []*query.Expr) sourceRange {
 		}
 		column, limit := e.Args[0], e.Args[1]
 		if isConstant(column) {
-			column, limit, op = limit, column, mirrored[op]
+			column, limit = limit, column
+			op = mirrored[op]
 		}
 		v := limit.Value
 		isCount := v.Kind() == query.Int && v.Int() < unbounded-1

@@ -30,7 +30,8 @@ var units = wordSet(`MICROSECOND MILLISECOND SECOND MINUTE HOUR DAY WEEK MONTH Q
 var literalTypes = wordSet("DATE DATETIME TIME TIMESTAMP TIMESTAMPTZ")
 
 const (
-	noSubqueries   = "subqueries are not supported: write the inner query to a topic with CREATE PIPELINE, and read that"
+	noSubqueries = "subqueries are not supported: write the inner query to a topic with CREATE PIPELINE, " +
+		"and read that"
 	inPlaceOfOver  = "group by TUMBLE, HOP or SESSION, and rank with ORDER BY and LIMIT n PER WINDOW"
 	noWindowTables = "window table functions are not supported: read the topic itself, and write " +
 		"GROUP BY TUMBLE(time, INTERVAL '1 minute')"
