@@ -123,6 +123,7 @@ var arrows = map[string][]string{
 		"internal/portablemath",
 	},
 	"query/schema":         {"query", "internal/jsonscan", "internal/textfile"},
+	"query/sql":            {"query", "internal/typo"},
 	"broker/internal/cron": {"internal/units"},
 	"broker/problem":       {},
 	"broker/brokertest":    {"aof", "netpoll", "internal/record"},
