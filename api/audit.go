@@ -66,7 +66,7 @@ func newAuditedCall(x *exchange, vars [][]byte) *auditedCall {
 	for k, v, ok := it.Next(); ok; k, v, ok = it.Next() {
 		name := string(formText(k))
 		// A parameter that the route does not take may be a secret.
-		taken := r.params.has(paramOf([]byte(name))) || (r.is(registry) && name == "permanent")
+		taken := r.params.named([]byte(name)) != pUnknown || (r.is(registry) && name == "permanent")
 		if taken && !slices.ContainsFunc(a.Names, func(f audit.Field) bool { return f.Name == name }) {
 			a.Names = append(a.Names, audit.Field{Name: name, Value: string(formText(v))})
 		}

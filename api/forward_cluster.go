@@ -245,7 +245,8 @@ func namesIn(path string, body []byte) *bodyNames {
 		DeadLetterTopic string `json:"dead_letter_topic"`
 	}
 	_ = json.Unmarshal(textfile.TrimBOM(body), &q)
-	all, patterns, pipeline := q.Topics, []string{q.Pattern}, ""
+	all, patterns := q.Topics, []string{q.Pattern}
+	pipeline := ""
 	if definesPipeline(path) { // the name is no topic's
 		topics, globs, stated := plain.StatementInDefinition(body).Names()
 		all, patterns = slices.Concat(all, topics, []string{q.DeadLetterTopic}), append(patterns, globs...)

@@ -105,8 +105,9 @@ func TestForeignTokensLeaveNoTrace(t *testing.T) {
 		for _, body := range reaching(body) {
 			what := r.method.String() + " " + path + " " + body
 			status, text := f.untouched(r.method.String(), path, body, "Authorization", "Bearer narrow")
-			brought := strings.Contains(body, `"t"`) || strings.Contains(r.path, "{topic}") ||
-				strings.Contains(r.path, "{ns}") || strings.HasPrefix(r.path, "/broker/streams/")
+			brought := strings.Contains(body, `"t"`) || strings.Contains(body, "FROM t") ||
+				strings.Contains(r.path, "{topic}") || strings.Contains(r.path, "{ns}") ||
+				strings.HasPrefix(r.path, "/broker/streams/")
 			if status >= 400 && strings.Contains(text, `\"t\"`) && !brought && !r.is(anyToken) {
 				t.Errorf("%s: %s tells a name", what, text)
 			}

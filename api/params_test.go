@@ -103,7 +103,13 @@ func TestEveryParameterHasARowAndARoute(t *testing.T) {
 			t.Errorf("parameter %d has no complete row", p)
 		}
 		for name := range strings.FieldsSeq(row.names) {
-			if got := paramOf([]byte(name)); got != p {
+			for _, r := range routes {
+				if got := r.params.named([]byte(name)); r.params.has(p) && got != p {
+					t.Errorf("%s: %s is parameter %d, want %d", r.path, name, got, p)
+				}
+			}
+			// Only parseQuery knows that a name can mean two things.
+			if got := paramOf([]byte(name)); got != p && p != pRowFormat {
 				t.Errorf("%s is parameter %d, want %d", name, got, p)
 			}
 		}

@@ -47,7 +47,8 @@ func ReadStatement(body []byte, nowMs int64) *Statement {
 // for its handler to say.
 func StatementInDefinition(body []byte) *Statement {
 	var q sqlBody
-	if _ = json.Unmarshal(textfile.TrimBOM(body), &q); q.SQL == "" {
+	_ = json.Unmarshal(textfile.TrimBOM(body), &q)
+	if q.SQL == "" {
 		return new(Statement)
 	}
 	parsed, err := eval.ParseStatement(q.SQL, q.Params, 0)

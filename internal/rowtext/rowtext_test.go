@@ -28,7 +28,8 @@ func TestCSV(t *testing.T) {
 			want[1] = want[0]
 		}
 		for i, spreadsheet := range []bool{false, true} {
-			if got := NewCSV([]string{"a", "b"}, spreadsheet).AppendRow(nil, []byte(row)); string(got) != want[i]+"\r\n" {
+			got := NewCSV([]string{"a", "b"}, spreadsheet).AppendRow(nil, []byte(row))
+			if string(got) != want[i]+"\r\n" {
 				t.Errorf("%s, spreadsheet %v: %q, want %q", row, spreadsheet, got, want[i])
 			}
 		}

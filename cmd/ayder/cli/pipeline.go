@@ -43,7 +43,7 @@ func pipelinePath(args []string) string { return "/broker/pipelines/" + segment(
 
 // readDefinition returns the JSON of a request, or else its statement.
 func (s *session) readDefinition(arg string, params []string) (body []byte, st *statement, err error) {
-	if body, err = s.readStatement(arg); err != nil {
+	if body, err = s.readJSON(arg); err != nil {
 		return nil, nil, err
 	}
 	if st, err = newStatement(body, params); err != nil || st.begins("create") || st.begins("select") {

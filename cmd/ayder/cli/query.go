@@ -115,7 +115,8 @@ func (s *session) evaluate(q call, timeout time.Duration) (body []byte, _ error)
 		return nil, errors.New("the server ended the query without a result")
 	}
 	var late responseError // which comes after lines of progress
-	if _ = json.Unmarshal(body, &late); late.Code != "" {
+	_ = json.Unmarshal(body, &late)
+	if late.Code != "" {
 		return nil, fmt.Errorf("%s (%s)", late.Message, late.Code)
 	}
 	return body, nil

@@ -53,7 +53,7 @@ func newStatement(text []byte, params []string) (*statement, error) {
 	return st, nil
 }
 
-// readStatement takes an argument for a file's name if it is one word, as no useful statement is, or if the file exists.
+// readStatement takes an argument for a file's name if that file exists, or if it is one word, as no statement is.
 func (s *session) readStatement(arg string) ([]byte, error) {
 	if _, err := os.Stat(arg); err != nil && strings.ContainsFunc(arg, unicode.IsSpace) {
 		return jsonText("the statement", []byte(arg))

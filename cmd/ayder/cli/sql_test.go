@@ -33,8 +33,8 @@ func TestSQLTable(t *testing.T) {
 func TestSQLValuesCannotDriveTheTerminal(t *testing.T) {
 	const text = `"\u001b[2J\r` + "\u009b\u202e\x7f" + `"`
 	for _, format := range sqlCommand.outputs {
-		out, notices, code := sqlAgainst(t, 200,
-			fmt.Sprintf(`{"columns":[%s],"rows":[{%[1]s:%[1]s},{%[1]s:[%[1]s]}],"warnings":[%[1]s]}`, text), "-o", format)
+		result := fmt.Sprintf(`{"columns":[%s],"rows":[{%[1]s:%[1]s},{%[1]s:[%[1]s]}],"warnings":[%[1]s]}`, text)
+		out, notices, code := sqlAgainst(t, 200, result, "-o", format)
 		if code != 0 || strings.ContainsAny(out+notices, "\x1b\r\u009b\u202e\x7f") || !strings.Contains(out, "[2J") ||
 			!strings.Contains(notices, "[2J") {
 			t.Errorf("%s: exit status %d, %q, %q", format, code, out, notices)
@@ -69,7 +69,8 @@ func TestTheCaretIsUnderThePlace(t *testing.T) {
 		{"SELECT a", 7, 1, "(400 bad_query)\n"},
 	} {
 		refusal := fmt.Sprintf(`{"error":"bad_query","message":"no","line":%d,"column":%d}`, c.line, c.column)
-		if _, notices, code := sqlAgainst(t, 400, refusal, c.statement); code != 1 || !strings.HasSuffix(notices, c.want) {
+		_, notices, code := sqlAgainst(t, 400, refusal, c.statement)
+		if code != 1 || !strings.HasSuffix(notices, c.want) {
 			t.Errorf("%q: exit status %d:\n%s", c.statement, code, notices)
 		}
 	}
