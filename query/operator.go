@@ -106,8 +106,8 @@ func AsWindowed(op Operator) Windowed {
 type Flusher interface {
 	// PauseWhen has full asked before each row; once it says yes, the remaining rows are pending.
 	PauseWhen(full func() bool)
-	// Pending reports whether there are such rows. They are part of the state, and must be flushed before the next
-	// Push.
+	// Pending reports whether there are such rows. They must be flushed before the next Push, Save or Adopt. Only
+	// AppendState includes them.
 	Pending() bool
 	Flush(emit func(Row)) error
 }
