@@ -96,7 +96,7 @@ soak: ## use a server in every way at once, for an hour, and check every answer
 release: ## archives, packages and checksums of all targets, in dist
 	$(GO) run ./tools/release -version "$(VERSION)" -revision "$(REVISION)" -out dist
 
-sqlite: ## compare queries and joins with SQLite's
+sqlite: ## compare queries, joins and SQL with SQLite's
 	$(GO) test -C query/differential -vet=off -timeout $(TEST_MAX) $(TESTFLAGS) .
 
 kafka: ## Kafka's clients and tools against the server, and the server against Kafka; after tools/kafka/install.sh

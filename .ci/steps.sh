@@ -7,12 +7,13 @@ regular slow 280
 regular race 280
 regular simulation 130
 regular compat 40
+regular sqlite 30
 regular python 15
 regular build 40
 regular lint 50
 
 extra modules 60
-extra sqlite 20
+extra duckdb 60
 extra manual 100
 extra damage 60
 extra new-seeds 170
@@ -133,6 +134,11 @@ step_python() {
 
 step_sqlite() { make sqlite; }
 
+step_duckdb() {
+	need install_duckdb
+	AYDER_TEST_ALL=1 make sqlite TESTFLAGS='-count=1 -v -run DuckDB'
+}
+
 step_manual() {
 	need install_kubernetes
 	all_tests ./test/manual
@@ -250,6 +256,7 @@ step_race-rest() {
 
 step_long() {
 	need debian pg_ctlcluster:postgresql # for Debezium
+	need install_duckdb
 	AYDER_TEST_LONG=1 all_tests ./... && AYDER_TEST_LONG=1 make sqlite kafka
 }
 

@@ -33,6 +33,12 @@ install_kubernetes() {
 		lacking kubernetes-validate pip
 }
 
+install_duckdb() {
+	bin/duckdb/bin/pip -q install duckdb==2.0.1 2>/dev/null ||
+		{ python3 -m venv bin/duckdb && bin/duckdb/bin/pip -q install duckdb==2.0.1; } ||
+		{ rm -rf bin/duckdb && lacking DuckDB pip; }
+}
+
 install_browser() { debian chromium chromium-headless-shell; }
 
 # install_axe gets what judges the console's accessibility, and nothing else of what tools/web names.
