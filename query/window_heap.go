@@ -61,11 +61,13 @@ func (a *aggregation) closesBefore(g, h *group) bool {
 		return g.start < h.start
 	}
 	x, y := a.keys.get(g.key), a.keys.get(h.key)
-	if len(x) > 8 && len(y) > 8 && Kind(x[0]) == Int && Kind(y[0]) == Int {
+	for len(x) > 8 && len(y) > 8 && Kind(x[0]) == Int && Kind(y[0]) == Int {
 		if m, n := binary.LittleEndian.Uint64(x[1:]), binary.LittleEndian.Uint64(y[1:]); m != n {
 			return int64(m) < int64(n)
 		}
-	} else if s, t := leadingText(x), leadingText(y); s != nil && t != nil {
+		x, y = x[9:], y[9:]
+	}
+	if s, t := leadingText(x), leadingText(y); s != nil && t != nil {
 		if order := orderTexts(s, t); order != 0 {
 			return order < 0
 		}
