@@ -47,6 +47,7 @@ type Executor struct {
 
 	reader  Reader // of the worker that has the executor
 	message query.Message
+	emit    func(query.Row) // takeRow, bound once: each method value that an operator gets is an allocation
 }
 
 // Restart is what an executor learns from the one before it on this node.
@@ -95,11 +96,13 @@ var ErrPaused = errors.New("the pipeline is paused")
 
 // NewExecutor takes a pipeline up where it has come to. It must be closed.
 func NewExecutor(env *Env, p *engine.Pipeline, from engine.PipelineProgress) *Executor {
-	return &Executor{
+	r := &Executor{
 		env: env, pipe: p, recovery: &recovery{PipelineProgress: from}, startedAt: netpoll.Now(),
 		claim: memoryClaim{budget: env.StateMemory, tenant: p.Spec().Creator.Tenant},
 		steps: from.Steps, journalNext: from.JournalNext, lost: from.Lost,
 	}
+	r.emit = r.takeRow
+	return r
 }
 
 // Spec is the newest specification that the executor has seen.

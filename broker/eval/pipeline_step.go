@@ -229,8 +229,8 @@ func (r *Executor) push(c *pipeCursor, action journalAction) (late, skipped bool
 	return late, why != nil, err
 }
 
-// emit takes a row.
-func (r *Executor) emit(row query.Row) {
+// takeRow adds a row to the step.
+func (r *Executor) takeRow(row query.Row) {
 	if r.recovery != nil { // it was written before
 		r.recovery.rowsLeft--
 		return

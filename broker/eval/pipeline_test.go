@@ -321,3 +321,19 @@ func TestPipelineSourceGrows(t *testing.T) {
 		reading.Wait()
 	}
 }
+
+func TestAPipelineAllocatesNothingForAMessage(t *testing.T) {
+	const messages = 2000
+	f := newStore(t, 1, "l")
+	s := f.pipeline("p", `"query":{"source":{"topic":"l"},"filter":[{"field":"id","op":"eq","value":7}]}`, "l")
+	lines := timed(0, messages)
+	produced := testing.AllocsPerRun(3, func() { f.produceTo("l", 0, lines...) })
+	s.drain()
+	read := testing.AllocsPerRun(3, func() {
+		f.produceTo("l", 0, lines...)
+		s.drain()
+	})
+	if read-produced > messages/2 {
+		t.Errorf("%.0f allocations for %d messages", read-produced, messages)
+	}
+}
