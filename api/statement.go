@@ -36,7 +36,7 @@ func compileStatementRoutes(routes []route) {
 // statementRoute returns the form of the route for x.
 func (x *exchange) statementRoute(query *route) *route {
 	switch s := x.statement; {
-	case s == nil || s.IsInvalid(): // whoever has a token may learn why
+	case s == nil:
 		return &statementRoutes.unread
 	case s.Creates():
 		return &statementRoutes.creates

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"strconv"
+	"strings"
 
 	"ayder/api/wire"
 	"ayder/broker/eval"
@@ -21,6 +22,7 @@ import (
 // Statement is the body of a call of SQL. It is read before the call is routed, since it decides which rights the call
 // needs, and which node and cluster serve it. The zero value counts as a query that names nothing.
 type Statement struct {
+	kind   sql.Kind
 	parsed *eval.Statement
 	err    error // why it is nil
 }
@@ -39,8 +41,22 @@ func ReadStatement(body []byte, nowMs int64) *Statement {
 	} else if err := wire.DecodeJSON(body, &q); err != nil {
 		return &Statement{err: err}
 	}
+	return q.parse(nowMs)
+}
+
+// parse goes by the first word of a statement that has a mistake, so that it needs the same rights as without it, and
+// is audited alike.
+func (q *sqlBody) parse(nowMs int64) *Statement {
 	parsed, err := eval.ParseStatement(q.SQL, q.Params, nowMs)
-	return &Statement{parsed, err}
+	if err == nil {
+		return &Statement{kind: parsed.Kind, parsed: parsed}
+	}
+	s := &Statement{err: err}
+	for word := range strings.FieldsSeq(q.SQL) {
+		s.kind = map[string]sql.Kind{"create": sql.CreatePipeline, "drop": sql.DropPipeline}[strings.ToLower(word)]
+		break
+	}
+	return s
 }
 
 // StatementInDefinition is ReadStatement for the JSON of a pipeline, which may have none. What is wrong with that is
@@ -51,18 +67,14 @@ func StatementInDefinition(body []byte) *Statement {
 	if q.SQL == "" {
 		return new(Statement)
 	}
-	parsed, err := eval.ParseStatement(q.SQL, q.Params, 0)
-	return &Statement{parsed, err}
+	return q.parse(0)
 }
 
-// IsInvalid reports whether s does not parse.
-func (s *Statement) IsInvalid() bool { return s.err != nil }
-
 // Creates reports whether s is a CREATE PIPELINE.
-func (s *Statement) Creates() bool { return s.parsed != nil && s.parsed.Kind == sql.CreatePipeline }
+func (s *Statement) Creates() bool { return s.kind == sql.CreatePipeline }
 
 // Drops reports whether s is a DROP PIPELINE.
-func (s *Statement) Drops() bool { return s.parsed != nil && s.parsed.Kind == sql.DropPipeline }
+func (s *Statement) Drops() bool { return s.kind == sql.DropPipeline }
 
 // Names returns all that s reads, writes or defines.
 func (s *Statement) Names() (topics, patterns []string, pipeline string) {

@@ -283,8 +283,9 @@ func TestSQLIsAuditedLikeTheCallsOfPipelines(t *testing.T) {
 	root.leaves(s.Log, "POST /broker/sql DROP PIPELINE p", "outcome=done …"+call+`drop name=p"…`)
 	root.leaves(s.Log, `POST /broker/pipelines {"sql":"`+create+`"}`,
 		`outcome=done … settings="sql=(hidden) sql.statement=create sql.name=p sql.into=out sql.table.1=t"…`)
+	root.leaves(s.Log, "POST /broker/sql "+create+" AND", "outcome=refused … error=bad_query")
 	p.sql("SELECT * FROM t", `"rows"`)
-	if lines := auditLines(s.Log(), "/broker/sql"); len(lines) != 3 || strings.Contains(s.Log(), "private") {
+	if lines := auditLines(s.Log(), "/broker/sql"); len(lines) != 4 || strings.Contains(s.Log(), "private") {
 		t.Errorf("the log has %s", s.Log())
 	}
 }

@@ -1,5 +1,11 @@
 package manual
 
+import (
+	"strings"
+
+	"ayder/test/testkit"
+)
+
 var sqlCalls = []documentCall{
 	{201, "POST", "/broker/topics", `{"name":"sales","partitions":1}`, ""},
 	{200, "POST", "/broker/topics/sales/produce-ndjson", `{"n":1}` + "\n" + `{"n":"x"}` + "\n{}\n", ""},
@@ -8,6 +14,7 @@ var sqlCalls = []documentCall{
 	{200, "POST", "/broker/sql?format=json", `{"sql":"SELECT * FROM sales WHERE n = $1","params":[1]}`, ""},
 	{200, "POST", "/broker/sql?format=ndjson&partial=true", "SELECT n FROM sales", ""},
 	{200, "POST", "/broker/sql?format=spreadsheet", "SELECT none FROM sales", ""},
+	{200, "POST", "/broker/sql", "SELECT lpad(_topic, 6000000, 'x') FROM sales", ""}, // too large to be whole
 	{400, "POST", "/broker/sql", "SELECT FROM", ""},
 	{201, "POST", "/broker/sql", "CREATE PIPELINE s INTO sold AS SELECT n FROM sales", ""},
 	{200, "POST", "/broker/sql", "CREATE OR REPLACE PIPELINE s INTO sold AS SELECT n AS m FROM sales", ""},
@@ -20,4 +27,18 @@ var sqlCalls = []documentCall{
 	},
 	{200, "GET", "/broker/pipelines/s", "", ""},
 	{200, "DELETE", "/broker/pipelines/s", "", ""},
+}
+
+// lookups describes a pipeline once it has loaded a table, of which one message does not decode.
+func (d *documentTest) lookups() {
+	const create = "CREATE PIPELINE s INTO sold AS SELECT p.n FROM sales s JOIN TABLE prices p ON p._key = s.n"
+	d.call(documentCall{201, "POST", "/broker/topics", `{"name":"prices","compact":true}`, ""})
+	d.call(documentCall{200, "POST", "/broker/topics/prices/produce?key=1", "{", ""})
+	d.call(documentCall{201, "POST", "/broker/sql", create, ""})
+	testkit.Eventually(d.T, "the table is loaded", func() bool {
+		_, tables, _ := strings.Cut(string(d.send("GET", "/broker/pipelines/s", "", "").Body), `"tables"`)
+		return strings.Contains(tables, "first_skipped")
+	})
+	d.call(documentCall{200, "GET", "/broker/pipelines/s", "", ""})
+	d.call(documentCall{200, "DELETE", "/broker/pipelines/s", "", ""})
 }

@@ -421,6 +421,7 @@ func TestOpenAPIDocument(t *testing.T) {
 		d.call(call)
 	}
 	d.skips()
+	d.lookups()
 	d.schedules(s)
 	d.links()
 	d.moves()
