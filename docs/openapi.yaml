@@ -400,7 +400,7 @@ paths:
       summary: Run a SQL statement
       description: |
         The body is one statement as plain text, whatever its `Content-Type`, or JSON if it begins with `{`. An error in the
-        statement has its `line` and `column`.
+        statement has its `line` and `column`. `/docs/reference-sql` describes the language.
 
         A `SELECT` needs the `read` role for its tables, and has the limits of `/broker/query`. Check `truncated` and `warnings`.
         A table without a format takes each message as JSON, or as what its Confluent header names.
@@ -459,7 +459,7 @@ paths:
       description: |
         Reads the messages that are visible when the request arrives. Without `partition` it reads all partitions in turn, in the
         same order for the same request. It starts at `offset`, or else at the group's committed offset, or else at the floor.
-        `/docs/queries` explains filters, times and the limits at which a query stops.
+        `/docs/reference-queries` explains filters, times and the limits at which a query stops.
 
         A `pattern` reads the topics that match it and that the token may read, in turns of up to 1,024 messages.
 
@@ -4332,7 +4332,7 @@ components:
         resume:
           enum: [exact, overlapping, stalled]
           description: |
-            What continuing from `resume_offsets` gives after a truncated response; see `/docs/queries`. With `overlapping`, a
+            What continuing from `resume_offsets` gives after a truncated response; see `/docs/reference-queries`. With `overlapping`, a
             message that is joined again may get another partner or none.
         stats:
           type: object

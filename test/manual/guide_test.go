@@ -15,7 +15,7 @@ import (
 	"ayder/test/testkit/proc"
 )
 
-// Every page of the guide is followed from its first to its last command, each on servers of its own.
+// Every page of the guide and the reference is followed from its first to its last command, each on servers of its own.
 
 var rewrite = flag.Bool("rewrite", false,
 	"write the answers that come into the pages of the guide where others are shown")
@@ -27,13 +27,19 @@ func guidePages(t *testing.T) []string {
 	if err != nil || len(pages) == 0 {
 		t.Fatal(len(pages), err)
 	}
-	return append(pages, "deploy/README.md")
+	reference, err := fs.Glob(os.DirFS(root), "docs/reference/*.md")
+	testkit.Must(t, err)
+	return slices.Concat(pages, reference, []string{"deploy/README.md"})
 }
 
 func TestGuideWordForWord(t *testing.T) {
 	t.Parallel()
 	for _, name := range guidePages(t) {
-		t.Run(strings.TrimSuffix(filepath.Base(name), ".md"), func(t *testing.T) {
+		title := strings.TrimSuffix(filepath.Base(name), ".md")
+		if strings.HasPrefix(name, "docs/reference/") {
+			title = "reference-" + title
+		}
+		t.Run(title, func(t *testing.T) {
 			text := read(t, name)
 			m := readPage(name, text)
 			if len(m.steps) == 0 {
@@ -119,9 +125,7 @@ func TestPagesNameWhatThereIs(t *testing.T) {
 			t.Errorf("there is `%s`", none)
 		}
 	}
-	reference, err := fs.Glob(os.DirFS(root), "docs/reference/*.md")
-	testkit.Must(t, err)
-	for _, page := range append(guidePages(t), reference...) {
+	for _, page := range guidePages(t) {
 		m := readPage(page, read(t, page))
 		for _, code := range m.inline {
 			if !slices.Contains(foreign, code) && !n.has(t, code) {

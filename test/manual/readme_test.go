@@ -70,7 +70,7 @@ func (r *pageReader) judgeReadme(ctx context.Context, m *commandPage) {
 		!strings.Contains(first.got, `"hello"`) {
 		r.t.Errorf("%s\nis not durable, or is not read back: %s", first.script, first.got)
 	}
-	if query := m.find("/broker/query"); !strings.Contains(query.got, `"sum_n":3`) {
+	if query := m.find("/broker/sql"); !strings.Contains(query.got, `"total":3`) {
 		r.t.Errorf("the query returned %s", query.got)
 	}
 	out, err := shell(ctx, r.dir, "go run ./cmd/ayder backup ./copy && go run ./cmd/ayder restore ./copy ./again")
