@@ -11,8 +11,9 @@ import (
 
 // cost is what a process took for one run of a query.
 type cost struct {
-	cpu       time.Duration
-	peakBytes int64 // resident
+	cpu        time.Duration
+	peakBytes  int64 // resident
+	stateBytes int64 // the most that a pipeline was seen to hold
 }
 
 type meter struct {
@@ -32,5 +33,5 @@ func startMeter(pid int, clock func(pid int) (time.Duration, error)) meter {
 func (m meter) stop() (cost, error) {
 	after, errClock := m.clock(m.pid)
 	_, peak, errMemory := procfs.Memory(m.pid)
-	return cost{after - m.before, peak}, errors.Join(m.err, errClock, errMemory)
+	return cost{cpu: after - m.before, peakBytes: peak}, errors.Join(m.err, errClock, errMemory)
 }

@@ -65,7 +65,7 @@ func TestWrongRowsAreFound(t *testing.T) {
 func TestTableHasMediansAndLosses(t *testing.T) {
 	rounds := func(seconds ...time.Duration) (costs []cost) {
 		for _, s := range seconds {
-			costs = append(costs, cost{s * time.Second, int64(s) << 20})
+			costs = append(costs, cost{s * time.Second, int64(s) << 20, 1 << 19})
 		}
 		return costs
 	}
@@ -76,7 +76,7 @@ func TestTableHasMediansAndLosses(t *testing.T) {
 	}
 	text := c.table(all) + c.losses(all)
 	for _, want := range []string{
-		"| 1,234 | 800 k | 100 k | 8.0 | 200 k | 4.0 | 9 MiB | 8 MiB |",
+		"| 1,234 | 800 k | 100 k | 8.0 | 200 k | 4.0 | 9 MiB | 0.5 MiB | 8 MiB |",
 		"mean** | | 400 k | 200 k | 2.0 | 400 k | 1.0 |",
 		"Flink is faster: q1.",
 	} {

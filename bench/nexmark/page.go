@@ -31,11 +31,13 @@ func (c *config) rate(rounds []cost) float64 {
 	return (rates[(len(rates)-1)/2] + rates[len(rates)/2]) / 2
 }
 
-func peakMiB(rounds []cost) (peak int64) {
+// memory is the most that any of the rounds had.
+func memory(rounds []cost) (peakMiB int64, stateMiB float64) {
 	for _, r := range rounds {
-		peak = max(peak, r.peakBytes>>20)
+		peakMiB = max(peakMiB, r.peakBytes>>20)
+		stateMiB = max(stateMiB, float64(r.stateBytes)/(1<<20))
 	}
-	return peak
+	return peakMiB, stateMiB
 }
 
 func (c *config) progress(o *outcome) string {
@@ -48,20 +50,23 @@ func (c *config) progress(o *outcome) string {
 			line += fmt.Sprintf(" %.0f", c.rate([]cost{r})/1000)
 		}
 	}
-	return line
+	peakMiB, stateMiB := memory(o.ayder)
+	return line + fmt.Sprintf("; Ayder has %d MiB, with %.1f of state", peakMiB, stateMiB)
 }
 
 func (c *config) table(all []*outcome) string {
 	var b strings.Builder
 	b.WriteString("| Query | Rows | Ayder | Flink | Ratio | Flink without a sink | Ratio |")
-	b.WriteString(" Ayder's memory | Flink's memory |\n|---|--:|--:|--:|--:|--:|--:|--:|--:|\n")
+	b.WriteString(" Ayder's memory | Of that, state | Flink's memory |\n|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|\n")
 	rates := func(ours, flink, blackhole float64) string {
 		return fmt.Sprintf("%.0f k | %.0f k | %.1f | %.0f k | %.1f",
 			ours/1000, flink/1000, ours/flink, blackhole/1000, ours/blackhole)
 	}
 	for _, o := range all {
-		fmt.Fprintf(&b, "| %s, %s | %s | %s | %d MiB | %d MiB |\n", o.name, o.title, withCommas(o.rows),
-			rates(c.rate(o.ayder), c.rate(o.flink), c.rate(o.blackhole)), peakMiB(o.ayder), peakMiB(o.flink))
+		ourMiB, stateMiB := memory(o.ayder)
+		theirMiB, _ := memory(o.flink)
+		fmt.Fprintf(&b, "| %s, %s | %s | %s | %d MiB | %.1f MiB | %d MiB |\n", o.name, o.title, withCommas(o.rows),
+			rates(c.rate(o.ayder), c.rate(o.flink), c.rate(o.blackhole)), ourMiB, stateMiB, theirMiB)
 	}
 	mean := func(rounds func(*outcome) []cost) float64 {
 		var logs float64
@@ -70,7 +75,7 @@ func (c *config) table(all []*outcome) string {
 		}
 		return math.Exp(logs / float64(len(all)))
 	}
-	fmt.Fprintf(&b, "| **Geometric mean** | | %s | | |\n", rates(
+	fmt.Fprintf(&b, "| **Geometric mean** | | %s | | | |\n", rates(
 		mean(func(o *outcome) []cost { return o.ayder }),
 		mean(func(o *outcome) []cost { return o.flink }),
 		mean(func(o *outcome) []cost { return o.blackhole })))
@@ -104,12 +109,23 @@ func (b *bench) pageOf(all []*outcome) string {
 	if m := regexp.MustCompile(`model name\s*: (.+)`).FindSubmatch(cpuInfo); m != nil {
 		processor = string(m[1])
 	}
+	origin := fmt.Sprintf("%s and %s. Measured on %s, on %s, %d cores.",
+		ayder, b.flink.version, time.Now().Format(time.DateOnly), processor, runtime.NumCPU())
 	return strings.NewReplacer(
-		"{origin}", fmt.Sprintf("%s and %s. Measured on %s, on %s, %d cores.",
-			ayder, b.flink.version, time.Now().Format(time.DateOnly), processor, runtime.NumCPU()),
+		"{origin}", origin+busyNote(),
 		"{table}", b.table(all), "{losses}", b.losses(all), "{heap}", b.heap,
 		"{events}", withCommas(b.events), "{rate}", withCommas(b.perSecond), "{rounds}", strconv.Itoa(b.rounds),
 	).Replace(pageText)
+}
+
+// busyNote warns of a run beside other work, which delays the JVM's compiler and empties the processor's caches.
+func busyNote() string {
+	text, _ := os.ReadFile("/proc/loadavg")
+	var lastMinute, lastFive float64
+	if _, err := fmt.Sscan(string(text), &lastMinute, &lastFive); err != nil || lastFive < float64(2*runtime.NumCPU()) {
+		return ""
+	}
+	return fmt.Sprintf("\n\n**Do not rely on these figures: the load average was %.0f.**", lastFive)
 }
 
 func withCommas(n int) string {

@@ -85,23 +85,26 @@ func (s *server) run(c *testkit.Client, q query, rows int) (cost, error) {
 	if err := c.Call("POST", "/broker/sql", []byte(all[i]), nil); err != nil {
 		return cost{}, err
 	}
-	if err := awaitRows(c, q.name, rows); err != nil {
+	stateBytes, err := awaitRows(c, q.name, rows)
+	if err != nil {
 		return cost{}, err
 	}
 	spent, err := m.stop()
+	spent.stateBytes = stateBytes
 	return spent, errors.Join(err, c.Call("DELETE", "/broker/pipelines/"+q.name, nil, nil))
 }
 
-func awaitRows(c *testkit.Client, pipeline string, rows int) error {
+// awaitRows returns the most memory that the pipeline had meanwhile.
+func awaitRows(c *testkit.Client, pipeline string, rows int) (stateBytes int64, _ error) {
 	for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
 		var d pipetest.Description
-		switch err := c.Call("GET", "/broker/pipelines/"+pipeline, nil, &d); {
-		case err != nil:
-			return err
+		err := c.Call("GET", "/broker/pipelines/"+pipeline, nil, &d)
+		stateBytes = max(stateBytes, int64(d.MemoryBytes))
+		switch {
+		case err != nil || (d.Lag == 0 && d.Rows >= rows):
+			return stateBytes, err
 		case d.State == "failed" || d.Late+d.Lost > 0 || time.Since(began) > testkit.HangGuard:
-			return fmt.Errorf("instead of %d rows: %+v", rows, d)
-		case d.Lag == 0 && d.Rows >= rows:
-			return nil
+			return 0, fmt.Errorf("instead of %d rows: %+v", rows, d)
 		}
 	}
 }
