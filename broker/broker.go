@@ -100,7 +100,7 @@ func New(o Options) *Broker {
 		Engine: o.Engine, Logger: o.Logger, StepBytesMax: o.FrameBytesMax - 2*batchOverheadMax,
 		Now: b.clock.now, Stamp: b.clock.stamp, VisibleBeforeMs: b.visibleBeforeMs, Produced: b.producedMessages,
 		Journals: func() bool { return b.options.allSupport(raftlog.FeatureJournals) },
-		Memory:   o.Memory, StateMemory: eval.NewStateMemory(o.PipelineBytes),
+		Memory:   o.Memory, StateMemory: eval.NewStateMemory(o.PipelineBytes), KeepCompressed: KeepCompressed,
 	}
 	b.rocketBytesMax = o.Engine.Config().RocketBytesMax + int64(o.Memory.Share(rocketOverdraftBytes))
 	n := cmp.Or(o.QueryWorkers, QueryWorkersFor(runtime.GOMAXPROCS(0)))

@@ -26,6 +26,9 @@ type Env struct {
 	VisibleBeforeMs func() uint64 // every message stamped before this time is visible
 	Journals        func() bool   // every node knows the journals of pipelines
 	Produced        func() uint64 // how many messages producers have brought
+
+	// KeepCompressed returns a Reader whose Read may leave those sections compressed for which keep returns true.
+	KeepCompressed func(r Reader, keep func(record.Section) bool) Reader
 }
 
 // Reader finds stored records. One belongs to one goroutine.

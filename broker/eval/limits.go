@@ -20,6 +20,8 @@ const (
 	scanTurnMessages   = 256       // the same where several partitions are read in turns
 	scanTurns          = 8         // turns that each of them has at least, of the messages that are asked for
 	scanPageBytes      = 512 << 10 // after which it copies no further one
+	scanBatchBytes     = 2 << 20   // of a compressed section that it takes whole, past the cache
+	scanBatchMessages  = 16 << 10  // of the same
 	scanPauseSections  = 64        // that it reads before it may pause
 	scanKeptBytes      = 4 << 20   // memory that a page keeps
 	mergeAheadMessages = 16        // messages whose times place a partition's next one among the others'

@@ -1,12 +1,14 @@
 package eval
 
 import (
+	"cmp"
 	"iter"
 
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/invariant"
 	"ayder/internal/record"
+	"ayder/internal/recordbatch"
 	"ayder/query"
 )
 
@@ -21,9 +23,36 @@ type extent struct {
 
 	unsought uint64 // offsets from end on that may still be in the time range: see seekEnd
 
+	mark bookmark
+
 	committed bool // first is the group's, if it has committed anything
 	headers   bool // messages are wanted with their headers
 	deleted   bool // with its topic, during the scan of a pattern
+}
+
+// bookmark is where in a section the last page has ended. Without it, each page would walk over all records before it.
+// A rewrite only removes from a section, so one with the same offsets and size has its records in the same places.
+type bookmark struct {
+	base               uint64
+	count, bytes, read uint32 // its records, their size, and how many were read
+	left               uint32 // bytes after those
+}
+
+// markIn notes that it has come to the message at next.
+func (e *extent) markIn(sec *record.Section, it *record.RecordIter) {
+	e.mark = bookmark{sec.Base, sec.Count, uint32(len(sec.Body)), uint32(e.next - sec.Base), uint32(it.Left())}
+}
+
+// recordsOf starts at the message at next.
+func (e *extent) recordsOf(sec *record.Section) record.RecordIter {
+	it, m := sec.Records(), &e.mark
+	skip := int(e.next - sec.Base)
+	if m.base == sec.Base && m.count == sec.Count && int(m.bytes) == len(sec.Body) && int(m.read) <= skip {
+		it.SkipToLeft(int(m.left))
+		skip -= int(m.read)
+	}
+	it.Skip(skip)
+	return it
 }
 
 // label says in m which partition it is of.
@@ -61,7 +90,7 @@ func (s *scan) all() iter.Seq[*query.Message] {
 				if at.next >= at.end {
 					continue
 				}
-				if !s.yieldPage(at, &m, yield) {
+				if !s.yieldPage(at, s.turn, &m, yield) {
 					return
 				}
 				more = more || at.next < at.end
@@ -70,11 +99,29 @@ func (s *scan) all() iter.Seq[*query.Message] {
 	}
 }
 
-// yieldPage yields a turn of one partition; false ends the scan.
-func (s *scan) yieldPage(at *extent, m *query.Message, yield func(*query.Message) bool) bool {
+// byPartition yields the messages of one partition after the other. That order does not depend on where pages end. So a
+// page can be a whole batch, which is decompressed into it: nothing is copied, and consumers keep the log's cache.
+func (s *scan) byPartition(env *Env) iter.Seq[*query.Message] {
+	s.reader = env.KeepCompressed(s.reader, func(sec record.Section) bool {
+		return sec.PlainBytes() <= scanBatchBytes && sec.Count <= scanBatchMessages
+	})
+	return func(yield func(*query.Message) bool) {
+		var m query.Message
+		for i := range s.extents {
+			for at := &s.extents[i]; at.next < at.end; {
+				if !s.yieldPage(at, scanPageMessages, &m, yield) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// yieldPage yields a page of one partition; false ends the scan.
+func (s *scan) yieldPage(at *extent, most int, m *query.Message, yield func(*query.Message) bool) bool {
 	p := s.page
 	p.reset()
-	if s.err = s.fill(p, at, s.turn, scanPageBytes); s.err != nil {
+	if s.err = s.fill(p, at, most, scanPageBytes); s.err != nil {
 		return false
 	}
 	at.label(m)
@@ -172,6 +219,8 @@ type scanPage struct {
 	messages []pageMessage
 	record   record.Record
 	large    int // bytes of key and value above which they are left out; 0: never
+
+	malformed error // of a compressed section, during fill
 }
 
 // pageMessage says where a message is in the page's bytes: its key, its value, then any headers.
@@ -200,7 +249,7 @@ func (p *scanPage) fill(r Reader, at *extent, most, mostBytes int, pass func() e
 		_, err := r.Read(at.stream, at.next, at.end, true, func(sec record.Section) bool {
 			return p.add(at, &sec, most, mostBytes)
 		})
-		if err != nil {
+		if err, p.malformed = cmp.Or(err, p.malformed), nil; err != nil {
 			return problem.Damaged.With("%v", err)
 		}
 		if len(p.messages) == had && at.next < at.end {
@@ -221,8 +270,11 @@ func (p *scanPage) add(at *extent, sec *record.Section, most, mostBytes int) boo
 	if sec.Base > at.next {
 		return false
 	}
-	it := sec.Records()
-	it.Skip(int(at.next - sec.Base))
+	if sec.IsCompressed() {
+		p.malformed = p.addBatch(at, sec)
+		return p.malformed == nil && len(p.messages) < most && len(p.bytes) < mostBytes
+	}
+	it := at.recordsOf(sec)
 	for at.next < at.end && it.Read(&p.record) {
 		if !at.headers {
 			p.record.Headers = nil
@@ -231,27 +283,56 @@ func (p *scanPage) add(at *extent, sec *record.Section, most, mostBytes int) boo
 		p.messages[len(p.messages)-1].frameMs = sec.FrameMs
 		at.next++
 		if len(p.messages) >= most || len(p.bytes) >= mostBytes {
+			at.markIn(sec, &it)
 			return false
 		}
 	}
 	return true
 }
 
+// addBatch decompresses a section into the page, and adds all its messages from at.next on, without their headers.
+func (p *scanPage) addBatch(at *extent, sec *record.Section) (err error) {
+	var batch recordbatch.Stored
+	if p.bytes, err = batch.Open(sec, p.bytes); err != nil {
+		return err
+	}
+	for offset, r := sec.Base, batch.Next(); r != nil; offset, r = offset+1, batch.Next() {
+		if offset < at.next || offset >= at.end {
+			continue
+		}
+		m := p.newMessage(offset, r)
+		m.frameMs, m.end = sec.FrameMs, len(p.bytes)-batch.AfterValue()
+		m.value, m.headers = m.end-len(r.Value), m.end
+		if m.key = m.value - len(r.Key); m.key < m.value {
+			copy(p.bytes[m.key:], r.Key) // over the value's size, which lay between them
+		}
+		at.next++
+	}
+	return batch.Err()
+}
+
+// newMessage adds a message that has no bytes yet. It is filled in place, because a copy would take as long.
+func (p *scanPage) newMessage(offset uint64, r *record.Record) *pageMessage {
+	p.messages = append(p.messages, pageMessage{})
+	m := &p.messages[len(p.messages)-1]
+	m.offset, m.timeMs = offset, r.TimeMs
+	m.hasKey, m.null = r.HasKey, r.Null
+	return m
+}
+
 func (p *scanPage) append(offset uint64, r *record.Record) {
-	at := len(p.bytes)
-	m := pageMessage{
-		offset: offset, timeMs: r.TimeMs, hasKey: r.HasKey, null: r.Null, key: at, value: at, headers: at, end: at,
+	m := p.newMessage(offset, r)
+	key, value := r.Key, r.Value
+	headers := r.Headers
+	if m.absent = p.large > 0 && len(key)+len(value)+len(headers) > p.large; m.absent {
+		key, value = nil, nil
+		headers = nil
 	}
-	if p.large > 0 && len(r.Key)+len(r.Value)+len(r.Headers) > p.large {
-		m.absent = true
-		p.messages = append(p.messages, m)
-		return
-	}
-	m.value = m.key + len(r.Key)
-	m.headers = m.value + len(r.Value)
-	m.end = m.headers + len(r.Headers)
-	p.bytes = append(append(append(p.bytes, r.Key...), r.Value...), r.Headers...)
-	p.messages = append(p.messages, m)
+	m.key = len(p.bytes)
+	m.value = m.key + len(key)
+	m.headers = m.value + len(value)
+	m.end = m.headers + len(headers)
+	p.bytes = append(append(append(p.bytes, key...), value...), headers...)
 }
 
 // get sets m to the i-th message, but for its partition.

@@ -56,7 +56,7 @@ func (q *SQLQuery) run(t *Task, w *Worker) (*query.Rows, error) {
 	var sources []iter.Seq[*query.Message]
 	if q.Select.Join == nil {
 		scans = append(scans, t.scan(0, w))
-		sources = append(sources, scans[0].all())
+		sources = append(sources, scans[0].byPartition(t.env))
 	} else if scans, err = t.joinScans(w); err != nil {
 		return nil, err
 	} else {

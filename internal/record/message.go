@@ -126,6 +126,12 @@ func (it *RecordIter) Read(r *Record) bool {
 	return true
 }
 
+// Left is how many bytes of the section follow the last record.
+func (it *RecordIter) Left() int { return len(it.body) }
+
+// SkipToLeft goes on from where an earlier iterator of the same section had so many bytes left.
+func (it *RecordIter) SkipToLeft(bytes int) { it.body = it.body[len(it.body)-bytes:] }
+
 // Skip passes over n records by their sizes alone.
 func (it *RecordIter) Skip(n int) {
 	for ; n > 0 && len(it.body) >= RecordHeaderBytes; n-- {

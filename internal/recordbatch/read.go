@@ -169,6 +169,7 @@ type Reader struct {
 	badHeaders bool // they are well formed, but HTTP could not show them
 	stored     bool // the records are in the log already, so no header is bad
 	irregular  bool // a Writer would encode some record in another way, so a consumer might see another one
+	afterValue int  // bytes that follow the value of the last record
 	index      int64
 	baseMs     int64
 	nowMs      uint64
@@ -182,6 +183,13 @@ func (b *Batch) Records(nowMs uint64) Reader {
 
 // Next returns the next record, which is valid until the next call.
 func (r *Reader) Next() *record.Record {
+	if !r.nextUsual() {
+		r.nextAny()
+	}
+	return &r.message
+}
+
+func (r *Reader) nextAny() {
 	size := r.varint()
 	end := int64(len(r.rest)) - size
 	attributes := r.take(1) // of which there are none
@@ -195,6 +203,7 @@ func (r *Reader) Next() *record.Record {
 	r.index++
 	m.Key = r.bytes()
 	m.Value = r.bytes()
+	r.afterValue = len(r.rest)
 	m.HasKey = m.Key != nil
 	m.Null = m.Value == nil
 	m.Headers = m.Headers[:0]
@@ -208,7 +217,53 @@ func (r *Reader) Next() *record.Record {
 		m.Headers = record.AppendHeader(m.Headers, name, value)
 	}
 	r.failed = r.failed || count < 0 || int64(len(r.rest)) != end
-	return m
+}
+
+// nextUsual is nextAny for a regular record with a value, without headers, and with varints of one or two bytes. It is
+// much faster, because it does not advance r after each field.
+func (r *Reader) nextUsual() bool {
+	const headBytes = 9 // up to the key, at most
+	b := r.rest
+	if len(b) < headBytes {
+		return false
+	}
+	size, at := shortVarint(b, 0)
+	end := at + size>>1
+	attributes := b[at]
+	deltaMs, at := shortVarint(b, at+1)
+	index, at := shortVarint(b, at)
+	keySize, key := shortVarint(b, at)
+	keyEnd, timeMs := key+keySize>>1, r.baseMs+int64(deltaMs>>1^-(deltaMs&1))
+	if size|deltaMs|index|keySize < 0 || size&1 != 0 || end > len(b) || keyEnd+2 > end || attributes != 0 ||
+		timeMs < 0 || int64(index) != 2*r.index || (keySize&1 != 0 && keySize != 1) {
+		return false
+	}
+	valueSize, value := shortVarint(b, keyEnd)
+	if valueSize < 0 || valueSize != 2*(end-1-value) || b[end-1] != 0 {
+		return false
+	}
+	m := &r.message
+	m.TimeMs, m.Key = uint64(timeMs), nil
+	if m.HasKey = keySize != 1; m.HasKey {
+		m.Key = b[key:keyEnd:keyEnd]
+	}
+	m.Value, m.Null = b[value:end-1:end-1], false
+	m.Headers, r.badHeaders = m.Headers[:0], false
+	r.rest, r.afterValue = b[end:], len(b)-end+1
+	r.index++
+	return true
+}
+
+// shortVarint reads the varint at b[at], but leaves its sign in the lowest bit. It is negative if the varint has more
+// than two bytes, or more than it needs.
+func shortVarint(b []byte, at int) (zigzag, next int) {
+	if b[at] < 0x80 {
+		return int(b[at]), at + 1
+	}
+	if high := b[at+1]; high-1 < 0x7f {
+		return int(b[at]&0x7f) | int(high)<<7, at + 2
+	}
+	return -1, at
 }
 
 func (r *Reader) varint() int64 {
