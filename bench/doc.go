@@ -11,6 +11,7 @@
 //	patterns/      a group and a stream that read ten thousand topics by a pattern
 //	pipelines/     recovery and saving of large states, quiet windows, idle pipelines, ten thousand topics
 //	nexmark/       ten queries of NEXMark as pipelines, beside Flink
+//	queries/       CPU time of a filter and a grouping beside DuckDB, and producers beside queries
 //	queues/        queue groups: rate beside NATS and Redis, and push beside a pulling worker
 //	links/         an edge's backlog on its way to a centre, beside NATS
 //	goclients/     each system through its Go library: shapes of traffic, delivery, a backlog; a module of its own
