@@ -40,7 +40,8 @@ func (d *jsonDecoder) match(b []byte, dst []Value) bool {
 
 // learn is given the valid messages that do not match. If the whole message is wanted, matching would save nothing.
 func (d *jsonDecoder) learn(b []byte) {
-	if d.unmatched++; d.unmatched%learnEvery == 0 && d.root.Here == nil {
+	d.unmatched++
+	if d.unmatched%learnEvery == 0 && d.root.Here == nil {
 		d.layout.Learn(&d.scan, b)
 	}
 }

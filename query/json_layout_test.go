@@ -36,7 +36,8 @@ func randomJSON(r *rand.Rand, depth int) string {
 		brackets = "{}"
 	}
 	for i := range items {
-		if items[i] = randomJSON(r, depth-1); brackets == "{}" {
+		items[i] = randomJSON(r, depth-1)
+		if brackets == "{}" {
 			items[i] = fmt.Sprintf(`"%c":%s`, "abbcdx"[r.IntN(6)], items[i])
 		}
 	}

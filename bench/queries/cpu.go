@@ -114,7 +114,8 @@ func (c *config) takeTurns(all []contender, sh shape, q question) (ms map[string
 			if err != nil {
 				return nil, 0, fmt.Errorf("%s: %w", who.name, err)
 			}
-			if fact := fmt.Sprintf("cpu ms %s %s: %s", sh.name, q.name, who.name); round > 0 {
+			if round > 0 {
+				fact := fmt.Sprintf("cpu ms %s %s: %s", sh.name, q.name, who.name)
 				c.facts.Add(fact, used.Seconds()*1e3)
 				ms[who.name] = result.Median(c.facts[fact])
 			}

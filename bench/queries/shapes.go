@@ -116,7 +116,7 @@ func appendLogLine(b []byte, i int, r *rand.Rand) []byte {
 	for range 20 + r.IntN(40) {
 		b = append(append(b, oneOf(r, words...)...), ' ')
 	}
-	b = fmt.Appendf(b, `","http":{"method":%q,"url":"https://shop.example.com/v2/%s/%d?session=%x","status":%s,"agent":"`,
+	b = fmt.Appendf(b, `","http":{"method":%q,"url":"https://example.com/v2/%s/%d?session=%x","status":%s,"agent":"`,
 		oneOf(r, "GET", "GET", "POST"), oneOf(r, "orders", "users", "products"), r.IntN(1e6), r.Uint64(),
 		oneOf(r, "200", "200", "200", "404", "503"))
 	b = append(fmt.Appendf(b, oneOf(r, agents...), 100+r.IntN(30)), `"},"stack":"`...)

@@ -249,7 +249,8 @@ func (p *scanPage) fill(r Reader, at *extent, most, mostBytes int, pass func() e
 		_, err := r.Read(at.stream, at.next, at.end, true, func(sec record.Section) bool {
 			return p.add(at, &sec, most, mostBytes)
 		})
-		if err, p.malformed = cmp.Or(err, p.malformed), nil; err != nil {
+		err, p.malformed = cmp.Or(err, p.malformed), nil
+		if err != nil {
 			return problem.Damaged.With("%v", err)
 		}
 		if len(p.messages) == had && at.next < at.end {

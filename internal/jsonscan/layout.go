@@ -32,7 +32,7 @@ type Field interface {
 	Wanted() bool
 }
 
-// Span is where a message has a value. The zero Span means that it has none.
+// Span is where a message has a value. To is 0 if it has none.
 type Span struct {
 	From, To int
 	Escaped  bool // it is a string with escapes
@@ -88,7 +88,9 @@ func (l *Layout) Match(s *Scanner, b []byte) (spans []Span, ok bool) {
 	if len(l.steps) == 0 {
 		return nil, false
 	}
-	clear(l.spans)
+	for i := range l.spans { // for so few, clear would take longer
+		l.spans[i].To = 0
+	}
 	for c := (cursor{step: firstStep}); c.step != 0; {
 		if l.takeUsualSteps(b, &c) {
 			break

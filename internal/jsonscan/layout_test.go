@@ -36,7 +36,7 @@ func found(l *Layout, text string) string {
 	}
 	var all []string
 	for i, at := range spans {
-		if at != (Span{}) {
+		if at.To > 0 {
 			all = append(all, fmt.Sprint(l.Fields()[i], "=", text[at.From:at.To]))
 		}
 	}
@@ -103,7 +103,8 @@ func checkMatch(t *testing.T, l *Layout, b []byte) (matched bool) {
 	for c.step != 0 && want {
 		want = l.takeStep(&s, b, &c)
 	}
-	if ok != want || (ok && !slices.Equal(spans, l.spans[1:])) {
+	same := func(a, b Span) bool { return a == b || a.To+b.To == 0 }
+	if ok != want || (ok && !slices.EqualFunc(spans, l.spans[1:], same)) {
 		t.Fatalf("%q: %v %v, but step by step %v %v", b, ok, spans, want, l.spans[1:])
 	}
 	return ok

@@ -72,7 +72,8 @@ func (s *Stored) Next() *record.Record {
 		r.message.HasIdem, r.message.Idem = false, nil
 	}
 	m := r.Next()
-	if s.left -= m.Size(); r.failed || r.irregular || s.left < 0 {
+	s.left -= m.Size()
+	if r.failed || r.irregular || s.left < 0 {
 		s.err, s.count = s.malformed(fmt.Sprint("invalid record ", r.index-1)), int(r.index)
 		return nil
 	}

@@ -211,8 +211,8 @@ var modules = map[string][]string{
 	"golang.org/x/text":            {"internal/fileformat", "cmd/ayder/cli"},
 	"golang.org/x/sync":            {"backup/archive"},
 	"golang.org/x/sys": {
-		"internal/jsonscan", // asks for the processor's features
-		"cmd/ayder/cli",     // for a timer that is exact
+		"internal/jsonscan", "internal/recordbatch", // ask for the processor's features
+		"cmd/ayder/cli", // for a timer that is exact
 		"internal/uring", "netpoll", "aof/...", "raftlog/...", "server", "bench/...", "tools/...",
 		"test/testkit/netns",
 	},
