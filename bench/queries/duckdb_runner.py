@@ -13,4 +13,4 @@ for statement in sys.stdin:
     rows = connection.execute(statement).fetchall()
     used = time.process_time_ns() - began
     names = [column[0] for column in connection.description]
-    print(json.dumps({"ns": used, "rows": [dict(zip(names, row)) for row in rows]}), flush=True)
+    print(json.dumps({"ns": used, "rows": [dict(zip(names, row, strict=True)) for row in rows]}), flush=True)
