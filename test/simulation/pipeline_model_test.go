@@ -21,6 +21,7 @@ type reading struct {
 	AtMs               int64 // by its device's clock
 	topic              string
 	broken             bool // it is no JSON
+	version            int  // of its group's row in a table when it was sent; 0: there was none
 	sent, acknowledged time.Time
 }
 
@@ -33,7 +34,8 @@ type readingID struct {
 func (r *reading) String() string { return fmt.Sprint(r.Group, "#", bits.TrailingZeros64(r.Bit)) }
 
 func (r *reading) forClient(key string, padding int) client.Message {
-	value := fmt.Appendf(nil, `{"g":%q,"bit":%d,"at":%d,"text":"%s"}`, r.Group, r.Bit, r.AtMs, filler()[:padding])
+	value := fmt.Appendf(nil, `{"g":%q,"bit":%d,"at":%d,"v":%d,"text":"%s"}`,
+		r.Group, r.Bit, r.AtMs, r.version, filler()[:padding])
 	if r.broken {
 		value = append([]byte(brokenHead), value...)
 	}
@@ -145,6 +147,8 @@ func (f *flow) parseRow(value []byte) result {
 		EndMs       int64 `json:"window_end_ms"`
 		Count, Bits uint64
 		Left, Right *readingID
+		G           string
+		Stale       int
 	}
 	f.must("a row of "+f.name, json.Unmarshal(value, &row))
 	var members []*reading
@@ -159,6 +163,10 @@ func (f *flow) parseRow(value []byte) result {
 	if uint64(bits.OnesCount64(row.Bits)) != row.Count {
 		f.found("%s has counted a reading twice: %s", f.name, value)
 	}
+	if row.Stale > 0 && len(f.forks) == 0 {
+		f.found("%s has looked up a row that had been replaced: %s", f.name, value)
+	}
+	row.Group.G = cmp.Or(row.Group.G, row.G)
 	for rest := row.Bits; rest != 0; rest &= rest - 1 {
 		members = append(members, f.readingOf(readingID{row.Group.G, rest & -rest}))
 	}
@@ -266,6 +274,9 @@ func (f *flow) exactFrom(status flowStatus) time.Time {
 	if f.trims && f.had("full-disk") && status.Lost > 0 {
 		return time.Now()
 	}
+	if f.table != nil {
+		return latest(f.discardedAt, f.clockBackAt, f.table.doubtfulUntil)
+	}
 	return latest(f.discardedAt, f.clockBackAt)
 }
 
@@ -274,10 +285,14 @@ func (f *flow) compare(got []result, events []event, exactFrom time.Time) error 
 	stored, doubtful := map[*reading]bool{}, map[*reading]bool{}
 	want := map[string]result{}
 	uncertain := func(r *reading) bool { return r.sent.Before(exactFrom) }
+	rows := f.results(events, f.topics)
+	if f.table != nil {
+		rows, uncertain = ranked(rows), inWindowsOf(rows, uncertain)
+	}
 	for _, e := range events {
 		stored[e.reading], doubtful[e.reading] = true, uncertain(e.reading)
 	}
-	for _, row := range f.results(events, f.topics) {
+	for _, row := range rows {
 		if !slices.ContainsFunc(row.members, uncertain) {
 			want[row.label] = row
 			continue

@@ -24,10 +24,11 @@ type flow struct {
 	topics     []string
 	pattern    string // that matches them, and its own output; empty: it names them
 	latenessMs int64
-	options    string // further members of its window
-	ownTimes   bool   // it goes by the devices' clocks
-	letters    bool   // it has a dead letter topic
-	trims      bool   // its operator deletes what it has read
+	options    string     // further members of its window
+	ownTimes   bool       // it goes by the devices' clocks
+	letters    bool       // it has a dead letter topic
+	trims      bool       // its operator deletes what it has read
+	table      *flowTable // nil: it is not in SQL, and looks nothing up
 
 	readings map[readingID]*reading
 	sentBy   map[int]int // device
@@ -67,6 +68,9 @@ func (f *flow) definition(version int) string {
 	text := fmt.Sprintf(`"name":%q,"into":%q,`, f.name, f.rowsTopic())
 	if f.letters {
 		text += fmt.Sprintf(`"dead_letter_topic":%q,`, f.lettersTopic())
+	}
+	if f.table != nil {
+		return text + fmt.Sprintf(`"sql":%q`, f.statement(version))
 	}
 	if f.joins() {
 		return text + fmt.Sprintf(`"join":{"left":{"topic":%q},"right":{"topic":%q},"join":{"type":%q},

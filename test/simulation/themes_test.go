@@ -55,8 +55,8 @@ var (
 
 var streamProcessing = theme{
 	name: "pipelines", nodes: []int{1, 1, 3},
-	subject: "windows outer-join devices meters",
-	work:    "windows outer-join devices meters",
+	subject: "windows outer-join devices meters rankings",
+	work:    "windows outer-join devices meters rankings",
 	faults: "kill power blackout stop transfer isolate clock full-disk slow-disk checkpoint restore overflow " +
 		"crowded-pipelines",
 }
