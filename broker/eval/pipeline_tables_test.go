@@ -337,7 +337,9 @@ func TestAPipelineWaitsForATableThatWasDeleted(t *testing.T) {
 func TestATableThatDoesNotFitWaitsForAnotherStatement(t *testing.T) {
 	f := newTableStore(t)
 	f.env.StateMemory = NewStateMemory(2 << 20)
-	s := f.lookingUp(summing)
+	const sql = `SELECT count(*) FROM l r JOIN TABLE t ON t._key = r.id WHERE t.%s IS NOT NULL
+		GROUP BY r.id, TUMBLE(r.ts, INTERVAL '1 second')`
+	s := f.lookingUp(fmt.Sprintf(sql, "pad"))
 	f.put(0, padded(1, 1))
 	f.produceTo("l", 0, timed(0, 1)...)
 	s.drain()
@@ -349,10 +351,11 @@ func TestATableThatDoesNotFitWaitsForAnotherStatement(t *testing.T) {
 	if !errors.As(err, new(*MemoryShortage)) || !strings.Contains(err.Error(), "tables") || s.counts.Scanned != 1 {
 		t.Fatalf("%v, after %d messages", err, s.counts.Scanned)
 	}
-	s.update(engine.PipelineUpdate{Text: []byte("{" + statement(enriching) + "}"), Discard: true})
+	s.update(engine.PipelineUpdate{Text: []byte("{" + statement(fmt.Sprintf(sql, "v")) + "}")})
 	s.restart()
-	s.drain()
-	s.wantLookups("0 1 2")
+	if read := s.drain(); read != 2 {
+		t.Errorf("%d messages were read", read)
+	}
 	if used, _ := f.env.StateMemory.Use(); used == 0 || used > 100<<10 {
 		t.Errorf("it has reserved %d bytes", used)
 	}
