@@ -103,7 +103,7 @@ func (c *selectCounts) warnings() (list []string) {
 			if t.messages == 0 || column.missing < t.messages {
 				continue
 			}
-			text := fmt.Sprintf("no message that was read of %s has the column %s", t.table, column.name)
+			text := fmt.Sprintf("no message read from %s has the column %s", t.table, column.name)
 			switch {
 			case column.meant != "":
 				text += "; did you mean " + column.meant + "?"
@@ -132,7 +132,7 @@ type columnCount struct {
 }
 
 func newColumnCounts(l *tableLayout) *columnCounts {
-	c := &columnCounts{table: l.name}
+	c := &columnCounts{table: l.topic}
 	for _, column := range l.columns {
 		c.columns = append(c.columns, columnCount{named: column, path: strings.Join(l.fields.paths[column.place], ".")})
 	}

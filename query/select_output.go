@@ -90,14 +90,14 @@ func appendOnOneLine(b []byte, v *Value) []byte {
 	return v.AppendJSON(b)
 }
 
-// appendMembers appends those of a whole message, each after a comma. One that is no object is the column "value".
+// appendMembers appends those of a whole message, each after a comma. One that is no object is the bareColumn.
 func (o *projection) appendMembers(b []byte, c *outputColumn) []byte {
 	v := c.value()
 	switch {
 	case v.kind == Missing:
 		return b
 	case v.kind != JSON || v.text[0] != '{':
-		return appendOnOneLine(o.appendLabel(b, c, []byte(`"value"`)), v)
+		return appendOnOneLine(o.appendLabel(b, c, []byte(`"`+bareColumn+`"`)), v)
 	case len(o.columns) > 1:
 		for name, member := range members(v.text) {
 			b = appendOnOneLine(o.appendLabel(b, c, name), &Value{kind: JSON, text: member})

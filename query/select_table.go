@@ -2,6 +2,7 @@ package query
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -12,16 +13,21 @@ import (
 // tableLayout says in which slots a message's columns are: first what the decoder finds, then the message's own.
 type tableLayout struct {
 	name    string
+	topic   string // or pattern
 	format  Format
 	fields  *fieldSet
 	columns []named // the fields, called as the statement calls them
 	metas   []string
 	places  map[string]int // of the fields, by their Expr.Name
+	bare    int            // the place of bareColumn, or -1
 
 	// What a join or a lookup stores of a message. It is sorted, so that a statement with the same columns in another
 	// order can use what is stored.
 	kept []*Expr
 }
+
+// bareColumn is the column of a message that is no object, such as a sensor's 21.5.
+const bareColumn = "value"
 
 // newTableLayout has slots for the columns of table number n in exprs, and keeps those in kept.
 func newTableLayout(t *Table, n int, format Format, exprs, kept []*Expr) (*tableLayout, error) {
@@ -29,7 +35,10 @@ func newTableLayout(t *Table, n int, format Format, exprs, kept []*Expr) (*table
 	if err != nil {
 		return nil, err
 	}
-	l := &tableLayout{name: t.Name, format: format, fields: fields, places: map[string]int{}, kept: columnsOf(kept, n)}
+	l := &tableLayout{
+		name: t.Name, topic: t.Topic + t.Pattern, format: format, fields: fields, places: map[string]int{},
+		kept: columnsOf(kept, n),
+	}
 	for _, leaf := range columnsOf(slices.Concat(exprs, kept), n) {
 		if leaf.Op == OpMeta {
 			l.metas = append(l.metas, leaf.Name)
@@ -41,6 +50,10 @@ func newTableLayout(t *Table, n int, format Format, exprs, kept []*Expr) (*table
 		}
 		l.places[leaf.Name] = place
 		l.columns = append(l.columns, named{place: place, name: leaf.Text})
+	}
+	l.bare = -1
+	if place, used := l.places[bareColumn]; used {
+		l.bare = place
 	}
 	return l, nil
 }
@@ -91,12 +104,12 @@ func (l *tableLayout) keptMeaning() string {
 // tableReader decodes the messages of a table. It belongs to one goroutine.
 type tableReader struct {
 	*tableLayout
-	decoder Decoder
-	values  []Value
-	counts  *columnCounts // may be nil
-	stored  []int         // the slots of kept
-	topic   []byte
-	whole   []byte // the message as JSON
+	decoder   Decoder
+	values    []Value
+	counts    *columnCounts // may be nil
+	stored    []int         // the slots of kept
+	topicText []byte
+	whole     []byte // the message as JSON
 }
 
 // newTableReader returns a reader that fills values, which has the layout's size.
@@ -107,12 +120,22 @@ func newTableReader(l *tableLayout, values []Value, counts *columnCounts) *table
 	}
 }
 
+var errTombstone = errors.New("it is a tombstone, which has no value")
+
 // read decodes m with d, which is the reader's own decoder or that of the records in one of its files.
 func (r *tableReader) read(d Decoder, m *Message) error {
 	found := r.values[:len(r.fields.paths)]
 	if err := d.Decode(m.Value, found); err != nil {
 		clear(r.values)
+		if m.Tombstone {
+			return errTombstone
+		}
 		return err
+	}
+	if r.bare >= 0 && found[r.bare].kind == Missing {
+		if whole := r.meta(MetaMessage, d, m); whole.kind != JSON || whole.text[0] != '{' {
+			found[r.bare] = whole
+		}
 	}
 	r.fields.resolve(found)
 	for i, name := range r.metas {
@@ -130,8 +153,8 @@ func (r *tableReader) read(d Decoder, m *Message) error {
 func (r *tableReader) meta(name string, d Decoder, m *Message) Value {
 	switch name {
 	case MetaTopic:
-		r.topic = append(r.topic[:0], m.TopicName...)
-		return StringValue(r.topic)
+		r.topicText = append(r.topicText[:0], m.TopicName...)
+		return StringValue(r.topicText)
 	case MetaPartition:
 		return IntValue(int64(m.Partition))
 	case MetaOffset:

@@ -113,6 +113,7 @@ func TestSelectGivesRowsAndSaysWhatItLeftOut(t *testing.T) {
 			"id id_1 user price quantity at _key _time", `{"id":1,"id_1":2,"user":{"name":"bob"},"price":"7",` +
 				`"quantity":1,"at":2000,"_key":"b","_time":"1970-01-01T00:00:01Z"}`, `"scanned":2`, nil,
 		},
+		{"SELECT value FROM numbers LIMIT 2", "value", `{"value":21.5} {"value":"text"}`, "", nil},
 		{"SELECT * FROM numbers", "value", `{"value":21.5} {"value":"text"} {"value":null} {}`, "", nil},
 		{
 			"SELECT p.*, n.* FROM payments p LEFT JOIN TABLE names n ON n._key = p.order", "p.id p.order p.at n.name",
