@@ -177,15 +177,19 @@ func pipelineChanged(p *engine.Pipeline, err error) (any, error) {
 }
 
 // DeletePipeline removes a pipeline.
-func DeletePipeline(r *Request) (any, error) { return r.deletePipeline(r.Path["pipeline"]) }
+func DeletePipeline(r *Request) (any, error) { return r.deletePipeline(r.Path["pipeline"], false) }
 
-func (r *Request) deletePipeline(name string) (any, error) {
+func (r *Request) deletePipeline(name string, ifExists bool) (any, error) {
 	type answer struct {
 		OK      ok     `json:"ok"`
 		Name    string `json:"name"`
 		Deleted bool   `json:"deleted"`
 	}
-	return answer{Name: name, Deleted: true}, r.DeletePipeline(name)
+	err := r.DeletePipeline(name)
+	if e, ok := errors.AsType[*problem.Error](err); ok && ifExists && e.Code == problem.UnknownPipeline.Code {
+		return answer{Name: name}, nil
+	}
+	return answer{Name: name, Deleted: true}, err
 }
 
 type pipelineSummary struct {

@@ -133,7 +133,7 @@ func SQL(r *Request) (any, error) {
 	case !engine.ValidName(s.Pipeline):
 		return nil, s.ErrorAt(s.PipelineAt, problem.BadQuery.With("%s", wire.ErrBadPipeline.Message))
 	case s.Kind == sql.DropPipeline:
-		return r.deletePipeline(s.Pipeline)
+		return r.deletePipeline(s.Pipeline, s.IfExists)
 	}
 	answer, err := r.definePipeline(s.Pipeline, s.Definition(), s.Replace, s.DiscardWindows)
 	return answer, r.atTable(s, err)

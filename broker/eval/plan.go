@@ -269,11 +269,15 @@ func (p *Plan) CanKeep(env *Env, old *Plan) error {
 	if err == nil {
 		err = op.CanAdopt(before)
 	}
-	if err != nil {
-		return problem.PipelineConflict.With(`the open windows cannot be kept: %v; `+
-			`to drop them without writing their rows, set open_windows to "discard" (--discard-windows)`, err)
+	if err == nil {
+		return nil
 	}
-	return nil
+	how := `set open_windows to "discard" (--discard-windows)`
+	if p.statement != nil {
+		how = "add WITH (open_windows = 'discard') after INTO and its topic"
+	}
+	return problem.PipelineConflict.With(
+		"the open windows cannot be kept: %v; to drop them without writing their rows, %s", err, how)
 }
 
 // operator makes what runs it.

@@ -70,7 +70,7 @@ func newBinder(p *parser, params []json.RawMessage, nowMs int64) *binder {
 
 func (b *binder) statement(s *statementSyntax) *Statement {
 	st := &Statement{
-		Kind: s.kind, Replace: s.replace,
+		Kind: s.kind, Replace: s.replace, IfExists: s.ifExists,
 		Pipeline: s.pipeline.text, PipelineAt: s.pipeline.at, Into: s.into.text, IntoAt: s.into.at,
 	}
 	if len(b.params) > paramsMax {

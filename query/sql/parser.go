@@ -139,7 +139,7 @@ func (p *parser) statement() *statementSyntax {
 		s.kind = DropPipeline
 		p.refuseStatement(first, "DROP "+p.peek().key)
 		p.expect("PIPELINE")
-		p.refuse("IF EXISTS is not supported: leave it out", "IF", "EXISTS")
+		s.ifExists = p.keyword("IF", "EXISTS").given()
 		s.pipeline = p.dottedName("a pipeline's name")
 	default:
 		s.query = p.query()

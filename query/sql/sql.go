@@ -34,6 +34,7 @@ type Statement struct {
 	DeadLetterTopic string // "": none
 	IntoPartition   uint32
 	Replace         bool // CREATE OR REPLACE
+	IfExists        bool // DROP PIPELINE IF EXISTS
 	DiscardWindows  bool // open_windows = 'discard'
 
 	PipelineAt, IntoAt int // where the statement has these names, in bytes

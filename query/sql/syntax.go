@@ -66,6 +66,7 @@ type name struct {
 type statementSyntax struct {
 	kind           Kind
 	replace        bool
+	ifExists       bool
 	pipeline, into name
 	options        []option
 	query          *selectSyntax

@@ -170,6 +170,7 @@ func TestSQLPipelines(t *testing.T) {
 	p.awaitText("GET /broker/pipelines/p", "has the column prize")
 	a.want(200, sql+"DROP PIPELINE p", `"deleted":true`)
 	a.want(404, sql+"DROP PIPELINE p", "unknown_pipeline")
+	a.want(200, sql+"DROP PIPELINE IF EXISTS p", `"deleted":false`)
 
 	a.want(201, replace+counts)
 	a.want(200, "DELETE /broker/topics/totals")
