@@ -53,7 +53,8 @@ type Options struct {
 	// OnRetry is told why a request is about to be retried. It may be called concurrently.
 	OnRetry func(error)
 	// OnWarning is told what a consumer or worker goes on from, such as a refused commit or a job that will run again,
-	// and of a path that is dropped. The default logs it with package slog. It may be called concurrently.
+	// of a path that is dropped, and of likely mistakes in SQL. The default logs it with package slog. It may be called
+	// concurrently.
 	OnWarning func(error)
 }
 

@@ -50,6 +50,8 @@ type Error struct {
 	Reason  string        `json:"reason"` // why the server is not ready
 	Index   *int          `json:"index"`  // of the operation that [Client.Atomic] was refused for, if it was one
 	Resets  []OffsetReset `json:"resets"` // why a position is not valid
+	Line    int           `json:"line"`   // of a mistake in SQL, from 1
+	Column  int           `json:"column"` // in that line, in characters from 1
 	Header  http.Header   `json:"-"`
 	Body    []byte        `json:"-"` // the response, for the fields that only some codes have
 }

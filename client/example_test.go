@@ -105,6 +105,22 @@ func ExampleKV_Watch() {
 	}
 }
 
+func ExampleClient_SQL() {
+	result, err := c.SQL(ctx, "SELECT customer, sum(cents) AS cents FROM orders WHERE _time > $1 GROUP BY customer",
+		time.Now().Add(-time.Hour))
+	if err != nil {
+		log.Fatal(err)
+	}
+	var totals []struct {
+		Customer string
+		Cents    int64
+	}
+	if err := result.Decode(&totals); err != nil {
+		log.Fatal(err)
+	}
+	log.Print(totals)
+}
+
 func ExampleClient_DoJSON() {
 	var group struct{ Lag int }
 	if err := c.DoJSON(ctx, client.Request{Path: "/broker/groups/billing"}, &group); err != nil {

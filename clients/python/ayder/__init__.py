@@ -17,6 +17,7 @@ from ._errors import (
 )
 from ._membership import Pattern
 from ._producer import AsyncSubmission
+from ._sql import SQLError, SQLResult, SQLStats, TruncatedError
 from ._values import Change, Entry, Job, Message, Outcome, Partition, Position, Record, Reset, Topic
 
 __all__ = [
@@ -43,10 +44,14 @@ __all__ = [
     "Record",
     "Reject",
     "Reset",
+    "SQLError",
+    "SQLResult",
+    "SQLStats",
     "ServerError",
     "StoppedError",
     "Submission",
     "Topic",
+    "TruncatedError",
     "UnavailableError",
     "UncertainError",
     "op",

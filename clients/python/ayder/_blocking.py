@@ -330,6 +330,7 @@ class Client:
     watch = _streaming(Calls._watch)
     create_topic = _blocking(Calls.create_topic)
     describe_topic = _blocking(Calls.describe_topic)
+    sql = _blocking(Calls.sql)
     request = _blocking(Calls.request)
 
     def work(

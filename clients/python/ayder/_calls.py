@@ -23,6 +23,7 @@ from ._queue import Worker
 from ._resets import OnReset, check_offset, resets_in, tell_reset
 from ._routes import Routes
 from ._rows import Encoded, encode, pack
+from ._sql import Param, SQLResult, TruncatedError, run_sql
 from ._streams import Event, Stream
 from ._tokens import Tokens
 from ._transport import Call, Transport, path_of, time_of
@@ -444,6 +445,29 @@ class Calls:
         partitions = [Partition(*(p[name] for name in Partition._fields)) for p in found["partition_list"]]
         compact, ttl = found.get("compact", False), found["ttl_ms"] / 1000
         return Topic(topic, partitions, found["mode"], compact, ttl, found["max_bytes"], found)
+
+    async def sql(
+        self,
+        statement: str,
+        params: Sequence[Param] = (),
+        *,
+        time_limit: float = 30,
+        allow_truncated: bool = False,
+        deadline: float | None = None,
+    ) -> SQLResult:
+        """Runs a SELECT, which sees every acknowledged write, or a CREATE PIPELINE or DROP PIPELINE.
+
+        `params` are the values of $1, $2 and so on. A datetime needs a time zone, and a timedelta is for INTERVAL $1.
+        The server may run a query for `time_limit`, at most 600 s, and the client waits that much longer for it.
+
+        A result that this or another limit has truncated raises TruncatedError, unless `allow_truncated` is set. A
+        mistake in the statement raises SQLError, and the result's warnings are logged. Only a SELECT is repeated after
+        a lost response; the others then raise UncertainError.
+        """
+        result = await run_sql(self._transport, statement, params, time_limit, time_of(deadline))
+        if result.truncated_by and not allow_truncated:
+            raise TruncatedError(result)
+        return result
 
     async def request(
         self,

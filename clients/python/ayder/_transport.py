@@ -69,6 +69,7 @@ class Call:
     in_session: bool = False  # Its idempotency key is a session's.
     logs_aside: bool = False  # A log handler may be waiting for it, so it must not wait for one.
     trial: Trial | None = None  # It chooses the format of each attempt. An Upload also makes its headers and body.
+    parse_float: Callable[[str], object] | None = None  # As in json.loads.
     # Only a producer's batches have the rest.
     single_attempt: bool = False  # Its caller decides when it goes again.
     on_retry: Callable[[AyderError], None] | None = None  # This is told why. With it, an outage has no time limit.
@@ -468,7 +469,7 @@ def _quoted(value: object) -> str:
 
 def _decode(body: bytes, call: Call) -> Any:
     try:
-        return json.loads(body) if body else None
+        return json.loads(body, parse_float=call.parse_float) if body else None
     except ValueError as error:
         if call.write:
             raise UncertainError("the write may or may not have taken effect: the response is not JSON") from error

@@ -15,6 +15,7 @@ import { BatchingProducer, type ProducerOptions, type TopicProducer } from "./pr
 import { type Handler, Worker, type WorkOptions } from "./queue.js";
 import { checkOffset, type Reset, type ResetOptions, resetsIn, tell, type WireResets } from "./resets.js";
 import { Rows } from "./rows.js";
+import { runSQL, type SQLOptions, type SQLParam, type SQLResult } from "./sql.js";
 import { type GetTicket, Tickets } from "./tickets.js";
 import { type Topic, type TopicOptions, topicFields, toTopic } from "./topics.js";
 import { type ClientOptions, pathOf, Transport } from "./transport.js";
@@ -282,6 +283,19 @@ export class Client {
   ): AsyncGenerator<Change, void> {
     const events = this.#transport.events<wire.WireEntry>(["kv", namespace], { watch: 1, prefix }, noEvent, signal);
     for await (const { name, data } of events) yield wire.toChange(name as Change["kind"], data);
+  }
+
+  /**
+   * Runs a SELECT, which sees every acknowledged write, or a CREATE PIPELINE or DROP PIPELINE. `params` are the values
+   * of $1, $2 and so on. A truncated result throws TruncatedError, and a mistake in the statement SQLError. Only a
+   * SELECT is repeated after a lost response; the others then throw UncertainError.
+   */
+  sql<Row = Record<string, unknown>>(
+    statement: string,
+    params: readonly SQLParam[] = [],
+    options: SQLOptions = {},
+  ): Promise<SQLResult<Row>> {
+    return runSQL(this.#transport, statement, params, options);
   }
 
   /**

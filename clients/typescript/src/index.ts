@@ -10,6 +10,8 @@ export type { Producer, ProducerOptions, TopicProducer } from "./producer.js";
 export { StoppedError } from "./producer.js";
 export type { Handler, WorkOptions } from "./queue.js";
 export type { Reset } from "./resets.js";
+export type { SQLOptions, SQLParam, SQLResult, SQLStats } from "./sql.js";
+export { SQLError, TruncatedError } from "./sql.js";
 export type { GetTicket } from "./tickets.js";
 export type { Topic, TopicOptions } from "./topics.js";
 export type { ClientOptions } from "./transport.js";

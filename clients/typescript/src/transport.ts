@@ -130,6 +130,8 @@ export interface Call extends Limits {
   trial?: Trial;
   /** Returns the request for the attempt after a failed one. */
   prepare?: () => Pick<Call, "path" | "headers" | "body">;
+  /** Reads a successful response, in place of parseBytes. */
+  parse?: (body: Uint8Array) => unknown;
   /** Is told of the head of a successful response. */
   onReply?: (reply: Reply) => void;
   /** Is told how much of a successful response has come in what time, whether that was all, and its Content-Type. */
@@ -483,7 +485,7 @@ export class Transport {
       attempts.progressed();
       if (call.budget) call.budget.failingSince = undefined;
       try {
-        return read(parseBytes(join(pieces)));
+        return read((call.parse ?? parseBytes)(join(pieces)) as Wire);
       } catch (cause) {
         if (!call.write) throw cause;
         attempts.noteDoubt();
