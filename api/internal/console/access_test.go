@@ -37,6 +37,7 @@ var views = []view{
 	{"#/queues", "jobs/mail", nil},
 	{"#/queues/jobs/mail", "Give dead letters back", []string{"Give dead letters back", "Change settings", "Purge"}},
 	{"#/produce/orders", "Add a header", nil},
+	{"#/sql/orders", "Statement", nil},
 	{"#/queries/orders", "Keep running", []string{"Keep running"}},
 	{"#/pipelines", "copy", nil},
 	{"#/pipelines/copy", "to copies", nil},
@@ -90,6 +91,9 @@ func (p *tab) shown(v view) {
 		p.until(`document.querySelector("textarea").value`)
 		p.press("Run")
 		p.until(`document.querySelector(".plot")`)
+	case "#/sql/orders":
+		p.sql(pagedWithWarning)
+		p.sees("Rows 1–100 of")
 	case "#/produce/orders":
 		p.press("Add a header")
 	}

@@ -15,6 +15,7 @@ import * as topics from './topics.js';
 import * as groups from './groups.js';
 import * as queues from './queues.js';
 import * as produce from './produce.js';
+import * as sql from './sql.js';
 import * as queries from './queries.js';
 import * as pipelines from './pipelines.js';
 import * as runners from './runners.js';
@@ -26,9 +27,9 @@ import * as latency from './latency.js';
 
 const views = [
   ['', 'Overview', overview], ['messages', 'Messages', messages], ['topics', 'Topics', topics], ['groups', 'Groups', groups],
-  ['queues', 'Queues', queues], ['produce', 'Produce', produce], ['queries', 'Queries', queries], ['pipelines', 'Pipelines', pipelines],
-  ['runners', 'Runners', runners], ['schemas', 'Schemas', schemas], ['streams', 'Streams', streams], ['kv', 'Keys', kv],
-  ['cluster', 'Cluster', cluster], ['latency', 'Latency', latency],
+  ['queues', 'Queues', queues], ['produce', 'Produce', produce], ['sql', 'SQL', sql], ['queries', 'Queries', queries],
+  ['pipelines', 'Pipelines', pipelines], ['runners', 'Runners', runners], ['schemas', 'Schemas', schemas], ['streams', 'Streams', streams],
+  ['kv', 'Keys', kv], ['cluster', 'Cluster', cluster], ['latency', 'Latency', latency],
 ];
 
 const main = document.getElementById('main');

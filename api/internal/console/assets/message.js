@@ -84,7 +84,12 @@ async function sendAgain(m, from, say) {
 export async function download(request, messages) {
   const parts = [];
   for (const m of messages) parts.push(new Blob([line(request.topic, await whole(request, m)), '\n']));
-  const href = URL.createObjectURL(new Blob(parts, { type: 'application/x-ndjson' }));
-  h('a', { href, download: `${request.topic}.ndjson` }).click();
+  save(new Blob(parts, { type: 'application/x-ndjson' }), `${request.topic}.ndjson`);
+}
+
+// save gives the user a file.
+export function save(blob, name) {
+  const href = URL.createObjectURL(blob);
+  h('a', { href, download: name }).click();
   setTimeout(() => URL.revokeObjectURL(href), 60000);
 }

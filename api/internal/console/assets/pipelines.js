@@ -58,6 +58,15 @@ async function showPipeline({ main, signal, say }, name) {
     { name: 'Topic', node: (t) => link('topics', t.topic) },
     { name: 'Reason', text: (t) => t.reason },
   ], (t) => t.topic, '');
+  const tables = new Table('Lookup tables', [
+    { name: 'Topic', node: (t) => link('topics', t.topic) },
+    { name: 'Rows', num: true, text: (t) => count(t.rows) },
+    { name: 'Memory', num: true, text: (t) => bytes(t.memory_bytes) },
+    { name: 'Without a key', num: true, text: (t) => count(t.keyless) },
+    { name: 'Skipped', num: true, text: (t) => count(t.skipped) },
+  ], (t) => t.place, '');
+  const tablesPanel = panel('Lookup tables', tables.node), warnings = h('p', { class: 'notice info by-line', hidden: true });
+  tablesPanel.hidden = true;
   const omitted = h('p', { class: 'note' }), ignoredOmitted = h('p', { class: 'note' });
   const ignoredPanel = panel('Ignored topics', ignored.node, ignoredOmitted);
   ignoredPanel.hidden = true;
@@ -69,8 +78,8 @@ async function showPipeline({ main, signal, say }, name) {
   };
   const toggle = button('Pause', act((...args) => (isStopped(now) ? resume : pause)(...args)));
   main.append(crumb('Pipelines', '#/pipelines'),
-    head(name, output, toggle, button('Change', act(replace)), button('Delete', () => remove(name, say), 'danger')), notice.node, errors,
-    tileRow(tiles), panel('Definition', definition, facts.node), panel('Positions', positions.node, omitted), ignoredPanel);
+    head(name, output, toggle, button('Change', act(replace)), button('Delete', () => remove(name, say), 'danger')), notice.node, errors, warnings,
+    tileRow(tiles), panel('Definition', definition, facts.node), tablesPanel, panel('Positions', positions.node, omitted), ignoredPanel);
   poll(signal, notice, async () => {
     const p = now = await get(path, { exact: true, signal });
     tiles.state.set(p.state, p.waiting_for ? `waiting for: ${p.waiting_for}` : '');
@@ -86,7 +95,11 @@ async function showPipeline({ main, signal, say }, name) {
       'Dead letters': p.spec.dead_letter_topic ?? 'none', Watermark: p.watermark_ms == null ? 'none' : dateTime(p.watermark_ms),
       Memory: bytes(p.memory_bytes ?? 0), 'Uncompressed state': bytes(p.state_bytes),
     });
-    text(definition, layOut(p.spec.query ?? p.spec.join));
+    text(definition, p.spec.sql ? statementOf(p.spec) : layOut(p.spec.query ?? p.spec.join));
+    text(warnings, (p.warnings ?? []).map((w) => `Warning: ${w}`).join('\n'));
+    warnings.hidden = !warnings.textContent;
+    tables.update((p.tables ?? []).map((t, place) => ({ ...t, place })));
+    tablesPanel.hidden = !p.tables?.length;
     output.href = address`#/messages/${p.spec.into}`;
     positions.update(p.positions);
     text(omitted, p.positions_omitted ? `These have the most lag. It also reads ${plural(p.positions_omitted, 'other partition')}.` : '');
@@ -95,6 +108,8 @@ async function showPipeline({ main, signal, say }, name) {
     ignoredPanel.hidden = !p.ignored?.length;
   });
 }
+
+const statementOf = ({ sql, params = [] }) => [sql, ...params.map((value, i) => `-- $${i + 1} = ${JSON.stringify(value)}`)].join('\n');
 
 const isStopped = (p) => p.state === 'paused' || p.state === 'failed';
 
@@ -118,13 +133,14 @@ async function resume(path, p) {
 async function replace(path, { spec }) {
   const kind = spec.query ? 'query' : 'join';
   const editor = h('textarea', { rows: 12, spellcheck: 'false', autocapitalize: 'off', required: true });
-  editor.value = layOut(spec[kind]);
+  editor.value = spec.sql ?? layOut(spec[kind]);
   const windows = select({}, [['keep', 'Keep them'], ['discard', 'Discard them without writing their rows']]);
   return await form({
     title: 'Change this pipeline', action: 'Replace the definition',
     content: [h('p', {}, 'It goes on from where it is, and repeats no rows. Its input must stay the same.'),
-      field(`The ${kind}`, editor), field('Open windows', windows)],
+      field(spec.sql ? 'The statement' : `The ${kind}`, editor), field('Open windows', windows)],
     submit() {
+      if (spec.sql) return call('PUT', path, { body: JSON.stringify({ ...spec, sql: editor.value, open_windows: windows.value }) });
       JSON.parse(editor.value); // The text itself is sent, so that its numbers keep their digits.
       const rest = JSON.stringify({ ...spec, [kind]: undefined, open_windows: windows.value });
       return call('PUT', path, { body: `{"${kind}":${editor.value},${rest.slice(1)}` });

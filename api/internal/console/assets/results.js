@@ -8,7 +8,7 @@ import { count, dateTime, micros, plural, sum, wrongTypes } from './format.js';
 const columnsMax = 12;
 const cellMax = 200; // characters
 const notMeasures = ['key', 'group', 'window_start_ms', 'window_end_ms', 'overflowed'];
-const limits = {
+export const limits = {
   rows: 'at its row limit', limit: 'at its message limit', time: 'at its time limit',
   memory: 'because it has too many groups', output: 'at the response size limit',
 };
@@ -76,7 +76,7 @@ function aggregateCells(a) {
   return [...window, ...cells(a.group), ...cells(a).filter(([name]) => !notMeasures.includes(name))];
 }
 
-function shown(value) {
+export function shown(value) {
   const words = typeof value === 'string' ? value : JSON.stringify(value) ?? '';
   return words.length > cellMax ? `${words.slice(0, cellMax)}…` : words;
 }

@@ -28,7 +28,8 @@ export async function showTopic({ main, signal, say }, name) {
   };
   const setting = (title, words, action) => h('div', { class: 'setting' }, h('div', {}, h('h3', {}, title), words), action);
   main.append(crumb('Topics', '#/topics'),
-    head(name, linkButton('Messages', address`#/messages/${name}`), linkButton('Query', address`#/queries/${name}`), linkButton('Produce', address`#/produce/${name}`)),
+    head(name, linkButton('Messages', address`#/messages/${name}`), linkButton('SQL', address`#/sql/${name}`),
+      linkButton('Query', address`#/queries/${name}`), linkButton('Produce', address`#/produce/${name}`)),
     notice.node, closed, tileRow(tiles),
     panel('Settings', h('div', {},
       setting('Partitions', told.partitions, button('Add partitions', change(grow))),
