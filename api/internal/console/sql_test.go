@@ -125,5 +125,7 @@ func TestSQLPipeline(t *testing.T) {
 	p.sql("DROP PIPELINE cities")
 	p.sees("Pipeline cities is deleted.")
 	mustSay(t, s, "/broker/pipelines/cities", "unknown_pipeline")
+	p.sql("DROP PIPELINE IF EXISTS cities")
+	p.sees("Pipeline cities does not exist.")
 	p.mustBeClean()
 }

@@ -84,8 +84,9 @@ class Runner {
       this.result.clear();
       const { data, ms } = await send(sql, {}, { safe, exact: true, silenceMs: safe ? 30000 : undefined, onProgress, signal });
       if (data.rows) return text(this.spoken, this.result.show(data, ms, () => this.download(sql, data.truncated)));
-      if (!data.deleted) location.hash = address`#/pipelines/${data.name}`;
-      return this.say(`Pipeline ${data.name} is ${data.deleted ? 'deleted' : data.revision ? 'changed' : 'created'}.`);
+      if (data.id === undefined) return this.say(`Pipeline ${data.name} ${data.deleted ? 'is deleted' : 'does not exist'}.`);
+      location.hash = address`#/pipelines/${data.name}`;
+      return this.say(`Pipeline ${data.name} is ${data.revision ? 'changed' : 'created'}.`);
     });
   }
 
