@@ -29,7 +29,7 @@ extra senders 50
 extra kafka 170
 extra arm64 200
 extra packages 160
-extra bench 180
+extra bench 250
 extra planted-faults 120
 extra slow-rest 1000
 extra slow-plain 500
