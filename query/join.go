@@ -248,7 +248,10 @@ func (r *joinRun) full(m *Message) bool {
 // expired asks now and then whether time is up. It is called for every message and every row.
 func (r *joinRun) expired() bool {
 	r.unasked++
-	if r.limits.Expired == nil || r.finishing || (r.unasked <= r.workUntilCheck && r.unread <= expiryBytes) {
+	if r.limits.Expired == nil || (r.unasked <= r.workUntilCheck && r.unread <= expiryBytes) {
+		return false
+	}
+	if r.finishing && r.program == nil { // which is not long, without expressions
 		return false
 	}
 	r.unasked, r.unread = 0, 0
@@ -282,7 +285,7 @@ func (r *joinRun) addRow(p *pair) bool {
 
 // finish finalizes what waits and makes the result complete.
 func (r *joinRun) finish() (*JoinResult, error) {
-	r.finishing = true // which is not long
+	r.finishing = true
 	r.disordered = r.disorderMs > r.latenessMs
 	found := &r.found
 	r.unfinished(r.cut)

@@ -52,7 +52,7 @@ type joiner struct {
 	closed  [2]bool // no message of the side will come
 	buf     joinBuffer
 	chain   []int32
-	asked   int  // messages that were asked for their nearest or were no partner, until somebody sets it back
+	asked   int  // messages that were asked for their nearest, until somebody sets it back
 	row     pair // that is made
 
 	disorderMs int64 // the most that a message was behind the latest of its side
@@ -66,6 +66,8 @@ type joiner struct {
 	emit func(*pair) bool
 	// accepts decides whether two messages with equal keys, within the window, are a pair. Nil: they are.
 	accepts func(*pair) bool
+	// proceeds is asked after each pair that is not accepted. False stops the joiner as emit does. May be nil.
+	proceeds func() bool
 	// open is told of messages that may lack a row: those that emit had no space for, and those that a message to come
 	// may join. May be nil.
 	open func(side uint8, partition PartitionKey, offset uint64)
@@ -183,7 +185,9 @@ func (j *joiner) joinWaiting(e *joinEntry, key, shown []byte) bool {
 		}
 		p := j.pairOf(e, shown, slot)
 		if j.accepts != nil && !j.accepts(p) {
-			j.asked++
+			if j.proceeds != nil && !j.proceeds() {
+				return false
+			}
 			continue
 		}
 		if !j.emit(p) {

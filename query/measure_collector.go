@@ -19,6 +19,8 @@ type collector interface {
 	clear(c int32)
 	// result is the measure over some cells. It is valid until they change.
 	result(cells []int32, m *measure) Value
+	// work is what a cell adds to the cost of a result over several, as bytes that could have been read instead.
+	work(c int32) int
 	// take fills an empty cell from another collector of the same type, which is not used afterwards.
 	take(c int32, other collector, from int32)
 	// shrink drops buffers.

@@ -149,6 +149,10 @@ func (s *distinctSets) union(cells []int32) (count int64) {
 	return count
 }
 
+func (s *distinctSets) work(c int32) int {
+	return int(s.sets.at(c).count) * (memberWork + s.keys.used/max(int(s.members.count), 1))
+}
+
 func (s *distinctSets) take(c int32, other collector, from int32) {
 	old := other.(*distinctSets)
 	for id := old.sets.at(from).head; id != none; id = old.members.at(id).next {

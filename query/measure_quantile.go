@@ -219,6 +219,18 @@ func (q *quantiles) result(cells []int32, m *measure) Value {
 	return v
 }
 
+func (q *quantiles) work(c int32) int {
+	d := q.cells.at(c)
+	n := memberWork * len(d.exact)
+	if d.sketch != nil {
+		for _, buckets := range d.sketch.stores() {
+			_, count := bucketRange(buckets)
+			n += 8 * count
+		}
+	}
+	return n
+}
+
 func (q *quantiles) take(c int32, other collector, from int32) {
 	q.set(c, *other.(*quantiles).cells.at(from))
 }

@@ -86,6 +86,8 @@ func (s *rankedValues) result(cells []int32, _ *measure) Value {
 	return best.shown
 }
 
+func (s *rankedValues) work(c int32) int { return len(s.cells.at(c).rank.text) }
+
 func (s *rankedValues) take(c int32, other collector, from int32) {
 	s.set(s.cells.at(c), *other.(*rankedValues).cells.at(from))
 }

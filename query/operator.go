@@ -112,6 +112,12 @@ type Flusher interface {
 	Flush(emit func(Row)) error
 }
 
+// Metered is an Operator whose work on a message need not follow the size of that message, or of its rows.
+type Metered interface {
+	// TakeWork is called after each Push to a source. It returns the work, as bytes that could have been read instead.
+	TakeWork(source int) int
+}
+
 // Counted is an Operator that counts what it was given, over all its life.
 type Counted interface {
 	Counts() Counts

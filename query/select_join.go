@@ -64,15 +64,31 @@ func (r *sideReader) readSelect(m *Message) error {
 	}
 	r.keyed = !r.unwanted
 	for i := 0; i < len(s.keys) && !r.unwanted; i++ {
-		v := s.keys[i]()
+		v := comparedAs(*s.keys[i]())
 		if v.kind == JSON {
 			s.counts.noteUnusable(s.Keys[i])
 		}
-		r.keyed = r.keyed && joins(*v)
-		r.key = appendKey(r.key, *v)
-		s.counts.keys[r.number][i].add(v)
+		r.keyed = r.keyed && joins(v)
+		r.key = appendKey(r.key, v)
+		types := &s.counts.keys[r.number][i]
+		if v.kind == Time {
+			types.strings++
+		} else {
+			types.add(&v)
+		}
 	}
 	return nil
+}
+
+// comparedAs is v as `=` takes it, so that keys are equal where that is true: bytes are text, and text may be a time.
+func comparedAs(v Value) Value {
+	if !v.isText() {
+		return v
+	}
+	if t, ok := parseTime(v.text); ok {
+		return t
+	}
+	return StringValue(v.text)
 }
 
 func (r *sideReader) readSelectTime(m *Message) error {
@@ -171,6 +187,7 @@ func (o *selectJoinOperator) follow(err error, emit func(Row)) error {
 	case err != nil || o.rest.groups == nil || o.horizon == math.MinInt64:
 		return err
 	}
+	o.finalizeDue() // after Adopt with less lateness, a late message may have moved the horizon
 	return o.rest.Advance(0, o.horizon-o.sizeMs, emit)
 }
 
@@ -265,17 +282,23 @@ func (o *selectJoinOperator) Adopt(old Operator) {
 	o.rest.Adopt(from.rest)
 }
 
+// TakeWork implements Metered.
+func (o *selectJoinOperator) TakeWork(source int) int {
+	return o.readers[source].sql.calc.work() + o.rest.sql.takePairsWork()
+}
+
 // Unusable implements Counted.
 func (o *selectJoinOperator) Unusable() [2]map[string]int { return o.rest.Unusable() }
 
 // Warnings implements Warner.
 func (o *selectJoinOperator) Warnings() []string { return o.rest.Warnings() }
 
-// keyWarnings name the keys of a join that are numbers on one side and text on the other.
+// keyWarnings name the keys of a join that are numbers on one side, and text or times on the other.
 func (c *selectCounts) keyWarnings() (list []string) {
 	for i, left := range c.keys[leftSide] {
 		if right := c.keys[rightSide][i]; left.clashes(right)+right.clashes(left) > 0 {
-			list = append(list, fmt.Sprintf("%s and %s never match, since one has numbers and the other text; use CAST",
+			list = append(list, fmt.Sprintf(
+				"%s and %s never match, since one has numbers and the other text or times; use CAST",
 				c.join.Sides[leftSide].Keys[i].Text, c.join.Sides[rightSide].Keys[i].Text))
 		}
 	}

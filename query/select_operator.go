@@ -1,6 +1,9 @@
 package query
 
-import "slices"
+import (
+	"errors"
+	"slices"
+)
 
 // Operator makes the statement run continuously, with the tables of NewTables. It is upgraded from the start. The error
 // is a *RequestError: rows would have to be updated later.
@@ -97,17 +100,32 @@ func (o *queryOperator) closeSelect() (err error) {
 		a.closeNext()
 		return err
 	}
+	c.window.bytesMax = 2*rowBytesMax + rankedPerStateByte*a.countedBytes()
 	for start := a.next().start; a.next() != nil && a.next().start == start && err == nil; a.closeNext() {
 		if c.row.read(a) && c.window.admits(c.row.projection) {
 			row := o.rowOfNext()
 			row.Key = c.row.messageKey(row.Key, &o.key)
 			err = c.window.add(c.row.projection, row)
 		}
+		if c.window.seenBytes > c.window.bytesMax {
+			err = errRankedBytes
+		}
 	}
 	c.readyBytes = c.window.memoryBytes()
-	c.ready, _ = c.window.finish()
+	rows, cutBy := c.window.finish()
+	if cutBy != "" {
+		return errRankedBytes
+	}
+	c.ready = rows
 	return err
 }
+
+// The rows of a window are in memory together while they are ranked. Expressions can make them far larger than the
+// state, which is all that a pipeline has reserved memory for.
+const rankedPerStateByte = 8
+
+var errRankedBytes = errors.New("the rows of a window are too large for DISTINCT, ORDER BY, LIMIT or OFFSET; " +
+	"select shorter columns, or add a LIMIT with fewer rows")
 
 // rowOfNext has the key and the time of the row of the window that closes next.
 func (o *queryOperator) rowOfNext() Row {
@@ -147,6 +165,14 @@ func (o *queryOperator) shrinkSelect() {
 		o.closed = newClosedRows(s.Program, s.counts)
 		o.closed.ready, o.closed.readyBytes = slices.Clone(c.ready), c.readyBytes
 	}
+}
+
+// TakeWork implements Metered.
+func (o *queryOperator) TakeWork(int) int {
+	if o.sql == nil {
+		return 0
+	}
+	return o.sql.calc.work()
 }
 
 // Warnings implements Warner.

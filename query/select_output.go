@@ -13,6 +13,9 @@ import (
 var errRowBytes = &RequestError{"output_too_large", "a row exceeds the result size limit (" +
 	strconv.Itoa(rowBytesMax) + " bytes); select fewer columns"}
 
+var errSortKeyBytes = &RequestError{"output_too_large", "the values of ORDER BY for one row exceed " +
+	strconv.Itoa(rowBytesMax) + " bytes; sort by fewer or shorter ones"}
+
 // projection evaluates the SELECT list and ORDER BY for the row that its calculator has. It belongs to one goroutine.
 type projection struct {
 	columns []outputColumn
@@ -97,10 +100,20 @@ func (o *projection) appendMembers(b []byte, c *outputColumn) []byte {
 	case v.kind == Missing:
 		return b
 	case v.kind != JSON || v.text[0] != '{':
-		return appendOnOneLine(o.appendLabel(b, c, []byte(`"`+bareColumn+`"`)), v)
+		o.setLabel(c, []byte(`"`+bareColumn+`"`))
+		return appendOnOneLine(o.appendLabel(b, 1), v)
 	case len(o.columns) > 1:
+		from, suffix := len(b), uint64(0)
 		for name, member := range members(v.text) {
-			b = appendOnOneLine(o.appendLabel(b, c, name), &Value{kind: JSON, text: member})
+			o.setLabel(c, name)
+			if suffix == 0 && o.taken[string(o.label)] {
+				suffix = o.firstFreeSuffix(c, v.text)
+				o.setLabel(c, name)
+			}
+			b = appendOnOneLine(o.appendLabel(b, suffix), &Value{kind: JSON, text: member})
+			if len(b)-from > rowBytesMax {
+				break
+			}
 		}
 	default:
 		if inside := bytes.TrimSpace(v.text[1 : len(v.text)-1]); len(inside) > 0 {
@@ -110,17 +123,38 @@ func (o *projection) appendMembers(b []byte, c *outputColumn) []byte {
 	return b
 }
 
-// appendLabel appends a comma and the label of a message's member, which gives way to a named column.
-func (o *projection) appendLabel(b []byte, c *outputColumn, quoted []byte) []byte {
+// setLabel makes the label of a message's member.
+func (o *projection) setLabel(c *outputColumn, quoted []byte) {
 	if bytes.IndexByte(quoted, '\\') >= 0 { // as memberLabel would write it
 		quoted = jsonscan.AppendString(nil, unquoted(quoted))
 	}
-	name := append(append(append(o.label[:0], '"'), c.prefix...), validUTF8(quoted[1:len(quoted)-1])...)
-	o.label = append(name, '"', ':')
-	for n := int64(1); o.taken[string(o.label)]; n++ {
-		o.label = append(strconv.AppendInt(append(o.label[:len(name)], '_'), n, 10), '"', ':')
+	o.label = append(append(append(o.label[:0], '"'), c.prefix...), validUTF8(quoted[1:len(quoted)-1])...)
+	o.label = append(o.label, '"', ':')
+}
+
+// appendLabel appends a comma and that label. If a named column has it, it gets a number, from suffix on.
+func (o *projection) appendLabel(b []byte, suffix uint64) []byte {
+	for end := len(o.label) - len(`":`); o.taken[string(o.label)]; suffix++ {
+		o.label = append(strconv.AppendUint(append(o.label[:end], '_'), suffix, 10), '"', ':')
 	}
 	return append(append(b, ','), o.label...)
+}
+
+// firstFreeSuffix is above the numbers of the members that look as if they had given way to a column, such as id_1.
+func (o *projection) firstFreeSuffix(c *outputColumn, object []byte) uint64 {
+	var highest uint64
+	for name := range members(object) {
+		o.setLabel(c, name)
+		at, end := bytes.LastIndexByte(o.label, '_'), len(o.label)-len(`":`)
+		if at < 0 || o.label[end-1] < '0' || o.label[end-1] > '9' {
+			continue
+		}
+		n, err := strconv.ParseUint(string(o.label[at+1:end]), 10, 63)
+		if err == nil && o.taken[string(append(o.label[:at], '"', ':'))] {
+			highest = max(highest, n)
+		}
+	}
+	return highest + 1
 }
 
 // members yields the quoted names and the values of a valid JSON object.
@@ -215,6 +249,17 @@ func (r *groupRow) read(a *aggregation) bool {
 	}
 	r.values[len(r.values)-2], r.values[len(r.values)-1] = timeOfMs(g.start), timeOfMs(g.end)
 	return r.having()
+}
+
+// work is what the row that was read has cost, with its output.
+func (r *groupRow) work(a *aggregation) int {
+	n := r.calc.work() + textBytes(r.values) + groupWork*len(a.near)
+	for i := 0; i < len(a.cells.collectors) && len(a.near) > 1; i++ {
+		for _, c := range a.near {
+			n += a.cells.collectors[i].work(c)
+		}
+	}
+	return n
 }
 
 // exactly makes a decimal of a short fraction. A key holds 1.1 as a float, with which arithmetic would be rounded.

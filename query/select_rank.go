@@ -99,6 +99,9 @@ func (r *ranking) add(o *projection, row Row) (err error) {
 	if r.text, err = o.appendRow(r.text[:0]); err != nil {
 		return err
 	}
+	if textBytes(r.keys) > rowBytesMax {
+		return errSortKeyBytes
+	}
 	added := rankedRow{Row{bytes.Clone(row.Key), row.TimeMs, bytes.Clone(r.text)}, slices.Clone(r.keys)}
 	for i := range added.keys {
 		added.keys[i] = added.keys[i].clone()
@@ -126,9 +129,13 @@ func (r *ranking) keep(row rankedRow) {
 }
 
 func (r *rankedRow) size() int {
-	n := int(unsafe.Sizeof(*r)) + len(r.Key) + len(r.JSON)
-	for i := range r.keys {
-		n += int(unsafe.Sizeof(Value{})) + len(r.keys[i].text)
+	return int(unsafe.Sizeof(*r)) + len(r.Key) + len(r.JSON) + len(r.keys)*int(unsafe.Sizeof(Value{})) +
+		textBytes(r.keys)
+}
+
+func textBytes(values []Value) (n int) {
+	for i := range values {
+		n += len(values[i].text)
 	}
 	return n
 }

@@ -20,6 +20,8 @@ type selectRow struct {
 	computed []func() *Value
 	output   *projection // nil if it is grouped
 	key      []byte
+
+	pairsWork int // see takePairsWork
 }
 
 type lookupStep struct {
@@ -75,10 +77,18 @@ func (r *selectRow) read(d Decoder, m *Message) error {
 
 // readPair begins the row of a pair.
 func (r *selectRow) readPair(p *pair) {
+	r.pairsWork += pairWork + r.calc.work()
 	r.begin()
 	for side := range p.sides {
 		r.load(side, p.sides[side].shown)
 	}
+}
+
+// takePairsWork returns the work on pairs since its last call. The expressions of a pair are counted with the next.
+func (r *selectRow) takePairsWork() int {
+	work := r.pairsWork
+	r.pairsWork = 0
+	return work
 }
 
 // accepts reports whether a pair with equal keys meets the rest of the join's condition.

@@ -51,16 +51,23 @@ func (r *Rows) AppendStats(b []byte) []byte {
 // selectRun is a Program's run in progress.
 type selectRun struct {
 	execution
-	ranked   ranking
-	err      error
-	overtime int // the work that showGroups has done after the time was up
+	ranked    ranking
+	outputMax int // bytes of the rows
+	err       error
+	tookOuter bool // a row of a join lacks a side
+	overtime  int  // the work that showGroups has done after the time was up
 }
 
 // Work is counted in bytes that could have been read instead, as Decoder.Work is.
 const (
+	pairWork        = 128       // of one pair of a join
+	memberWork      = 128       // of one value that a collector merges
 	groupWork       = 256       // of one cell of a row
 	overtimeWorkMax = 256 << 20 // enough for as many groups as fit into a query's memory
 )
+
+// resultColumnsMax bounds the names that * finds in the rows of a result.
+const resultColumnsMax = 100_000
 
 // Run evaluates the statement over the messages of each table in From, which a join may read more than once. tables
 // are those of NewTables, filled. The error is a *RequestError.
@@ -90,14 +97,17 @@ func (p *Program) newRun(l Limits, tables []*LookupTable) *selectRun {
 	r.ranked.rowsMax = least(l.Rows, rowsMax)
 	r.ranked.bytesMax = cmp.Or(l.StateBytes/2, unlimited)
 	r.evaluator = newSelectEvaluator(p, tables, newSelectCounts(p, tables))
-	r.limits = l
-	r.limits.Rows = 0
+	r.limits, r.outputMax = l, l.outputMax()
+	r.limits.Rows, r.limits.OutputBytes = 0, 0 // they apply to the rows that are shown, not to all groups
 	r.result.Next = map[PartitionKey]uint64{}
 	if p.Grouped {
 		r.groups = newAggregation(p.query)
 	} else {
 		r.limits.Rows = unlimited
-		r.show = func(*Message) (bool, error) { return true, r.showRow() }
+		r.show = func(*Message) (bool, error) {
+			err := r.showRow()
+			return err == nil, err
+		}
 	}
 	return r
 }
@@ -116,12 +126,16 @@ func (p *Program) runJoin(l Limits, tables []*LookupTable, left, right iter.Seq[
 		r = p.newRun(l, tables)
 		j.feed(r.sql)
 		j.emit = func(pair *pair) bool { return r.takePair(j, pair) }
+		j.proceeds = func() bool { return r.proceeds(j) }
 	})
 	if err = cmp.Or(err, r.err); err != nil {
 		return nil, err
 	}
 	if pass.stoppedBy != stoppedByLimit {
 		r.result.TruncatedBy = pass.stoppedBy
+	}
+	if pass.cut { // the join does not count the message at which it stopped, but it may have given rows
+		r.result.Scanned++
 	}
 	for _, side := range pass.tallies {
 		r.result.Scanned += side.scanned
@@ -134,35 +148,50 @@ func (p *Program) runJoin(l Limits, tables []*LookupTable, left, right iter.Seq[
 // stoppedByLimit ends a join that has all its rows.
 const stoppedByLimit = "LIMIT"
 
+// proceeds counts the work on pairs, and reports whether the join may go on.
+//
+// A join that has stopped early gives no more rows: the messages that wait would seem to have no partner.
+func (r *selectRun) proceeds(j *joinRun) bool {
+	j.unread += r.sql.takePairsWork()
+	if j.stoppedBy == "" && j.expired() {
+		j.stoppedBy = "time"
+	}
+	return j.stoppedBy == "" && !j.dropped()
+}
+
 // takePair returns false if the join has to stop, and tells it why.
 func (r *selectRun) takePair(j *joinRun, p *pair) bool {
 	switch {
-	case j.expired():
-		j.stoppedBy = "time"
+	case !r.proceeds(j):
 		return false
 	case r.groups != nil && r.limits.StateBytes > 0 && r.groups.countedBytes()+j.buf.occupied() > r.limits.StateBytes:
 		j.stoppedBy = "memory"
 		return false
-	case r.ranked.closed() && j.outer != [2]bool{}: // a later message may still be the partner of an outer row
-		return true
-	case r.ranked.closed():
-		j.stoppedBy = stoppedByLimit
-		return false
+	case !r.ranked.closed():
+		r.err = r.addPair(p)
 	}
+	if r.err != nil {
+		j.stoppedBy = "output"
+	} else if r.ranked.closed() && (!r.tookOuter || j.finishing) { // else a later message may be that row's partner
+		j.stoppedBy = stoppedByLimit
+	}
+	return j.stoppedBy == ""
+}
+
+func (r *selectRun) addPair(p *pair) error {
 	r.sql.readPair(p)
 	switch r.judgeRow(nil) {
 	case skipped:
 		r.sql.counts.noteUnusable(r.sql.WindowTime)
 	case matched:
 		r.result.Matched++
-		if r.groups != nil {
-			r.groups.add(r.values, r.time.ms)
-		} else if r.err = r.showRow(); r.err != nil {
-			j.stoppedBy = "output"
+		r.tookOuter = r.tookOuter || !p.sides[leftSide].present || !p.sides[rightSide].present
+		if r.groups == nil {
+			return r.showRow()
 		}
+		r.groups.add(r.values, r.time.ms)
 	}
-	j.unread += r.sql.calc.work()
-	return r.err == nil
+	return nil
 }
 
 func (r *selectRun) finish() (*Rows, error) {
@@ -179,14 +208,14 @@ func (r *selectRun) finish() (*Rows, error) {
 	size := 0
 	for i := range found.rows {
 		size += len(found.rows[i].JSON) + 1
-		if size > r.limits.outputMax() && i > 0 {
+		if size > r.outputMax && i > 0 {
 			found.rows, found.TruncatedBy = found.rows[:i], "output"
 			break
 		}
 	}
+	found.nameColumns(r.sql.Columns)
 	found.TruncatedBy = cmp.Or(r.result.TruncatedBy, found.TruncatedBy)
 	found.Count, found.Truncated = len(found.rows), found.TruncatedBy != ""
-	found.Columns = r.sql.columnNames(found.rows)
 	found.warn()
 	found.warnOfTables(r.sql)
 	return found, nil
@@ -208,7 +237,7 @@ func (r *selectRun) showGroups() error {
 				return err
 			}
 		}
-		work := row.calc.work() + groupWork*len(a.near)
+		work := row.work(a)
 		a.closeNext()
 		if next := a.next(); p.PerWindow && (next == nil || next.start != start) {
 			rows, _ := into.finish()
@@ -216,7 +245,7 @@ func (r *selectRun) showGroups() error {
 				r.ranked.keep(ranked)
 			}
 		}
-		if by := r.stopsShowing(into, work); by != "" {
+		if by := r.stopsShowing(into, work); by != "" && a.next() != nil && !r.ranked.closed() {
 			r.result.TruncatedBy = cmp.Or(r.result.TruncatedBy, by)
 			break
 		}
@@ -243,27 +272,32 @@ func (r *selectRun) stopsShowing(into *ranking, work int) string {
 	return ""
 }
 
-// columnNames are the named columns and, in place of the first *, the other members of the rows.
-func (p *Program) columnNames(rows []rankedRow) []string {
-	names, known := []string{}, map[string]bool{}
-	for _, c := range p.Columns {
+// nameColumns lists the named columns and, in place of the first *, the other members of the rows. It drops the rows
+// from the first whose members make too many.
+func (r *Rows) nameColumns(columns []Column) {
+	known := map[string]bool{}
+	r.Columns = []string{}
+	for _, c := range columns {
 		if !c.isStar() {
-			names, known[c.Name] = append(names, c.Name), true
+			r.Columns, known[c.Name] = append(r.Columns, c.Name), true
 		}
 	}
-	star := slices.IndexFunc(p.Columns, func(c Column) bool { return c.isStar() })
-	if star < 0 {
-		return names
-	}
+	star := slices.IndexFunc(columns, func(c Column) bool { return c.isStar() })
 	var others []string
-	for i := range rows {
-		for quoted := range members(rows[i].JSON) {
+	for i := 0; star >= 0 && i < len(r.rows); i++ {
+		before := len(others)
+		for quoted := range members(r.rows[i].JSON) {
 			if name := unquoted(quoted); !known[string(name)] {
 				others, known[string(name)] = append(others, string(name)), true
 			}
+			if len(others) > resultColumnsMax {
+				others = others[:before]
+				r.rows, r.TruncatedBy = r.rows[:i], "output"
+				break
+			}
 		}
 	}
-	return slices.Insert(names, star, others...)
+	r.Columns = slices.Insert(r.Columns, max(star, 0), others...)
 }
 
 func (r *Rows) warn() {

@@ -356,3 +356,56 @@ func TestASelectAllocatesNothingForAMessage(t *testing.T) {
 		}
 	}
 }
+
+func TestTheKeysOfAJoinAreEqualAsInAnyOtherCondition(t *testing.T) {
+	all := topics{
+		"a": {`{"day":"1970-01-01","ms":0}`},
+		"b": {`{"day":"1970-01-01T01:00:00+01:00"}`},
+	}
+	for on, want := range map[string]string{
+		"a.day = b.day":                      "",
+		"a.day = b._time":                    "",
+		"a.day = date_trunc('day', b._time)": "",
+		"a.ms::timestamp = b.day":            "",
+		"a.ms = b._time":                     "never match",
+	} {
+		found, rows := all.run(t, "SELECT 1 FROM a JOIN b ON "+on+" AND"+withinADay, query.Limits{})
+		warnings := strings.Join(found.Warnings, "; ")
+		if (len(rows) == 1) != (want == "") || !strings.Contains(warnings, want) {
+			t.Errorf("%s: %d rows, and the warnings %q", on, len(rows), warnings)
+		}
+	}
+}
+
+func TestAMemberThatGivesWayToAColumnTakesNoOtherMembersName(t *testing.T) {
+	all := topics{"t": {`{"id_1":1,"id":2,"id_2":3}`, `{"id":4}`}}
+	_, rows := all.run(t, "SELECT *, 0 AS id FROM t", query.Limits{})
+	if got := strings.Join(rows, " "); got != `{"id_1":1,"id_3":2,"id_2":3,"id":0} {"id_1":4,"id":0}` {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestAJoinWithLessLatenessGivesItsOuterRowsBeforeTheirWindowCloses(t *testing.T) {
+	const statement = "SELECT count(*) AS n FROM t a LEFT JOIN t b ON a.k = b.k AND b.at BETWEEN a.at AND a.at + " +
+		"INTERVAL '1 second' GROUP BY TUMBLE(a.at, INTERVAL '1 second')"
+	p, _ := shop.compile(t, "CREATE PIPELINE p INTO out WITH (allowed_lateness = INTERVAL '1 hour') AS "+statement)
+	op, err := p.Operator(nil)
+	var rows []string
+	push := func(source, key, ms int) {
+		m := query.Message{Value: fmt.Appendf(nil, `{"k":%d,"at":%d}`, key, ms)}
+		if err == nil {
+			err = op.Push(source, &m, func(row query.Row) { rows = append(rows, string(row.JSON)) })
+		}
+	}
+	push(0, 1, 0)
+	push(0, 2, 60_000)
+	push(1, 3, 60_000)
+	old := op
+	op = shop.operator(t, statement)
+	op.Adopt(old)
+	push(1, 4, 10) // late
+	push(1, 5, 60_000)
+	if err != nil || !slices.Equal(rows, []string{`{"n":1}`}) {
+		t.Errorf("got %v, %v", rows, err)
+	}
+}

@@ -59,6 +59,7 @@ const (
 const (
 	pipeStepMessages = 2048                 // messages that a step takes
 	pipeStepBytes    = 1 << 20              // of messages after which it takes no further one
+	pipeStepWork     = 16 << 20             // of expressions and of a join's pairs, likewise
 	pipeRowsBytes    = 1 << 20              // of rows, likewise
 	pipeStepRows     = 4 * pipeStepMessages // rows, likewise
 	pipeMessageRows  = 8 << 20              // bytes of rows that may come of one message

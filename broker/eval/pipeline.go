@@ -71,6 +71,7 @@ type definition struct {
 	paced     query.Paced    // of a join
 	windows   query.Windowed // nil: event time does not matter
 	flusher   query.Flusher  // of a query
+	metered   query.Metered  // of a statement
 	tables    []pipeTable
 	times     query.TimeOptions
 	remembers bool
@@ -191,6 +192,7 @@ func (r *Executor) compile(revision uint32, text []byte) (d definition, _ error)
 	switch {
 	case p.statement != nil:
 		d.times, d.sql = p.statement.Select.TimeOptions, true
+		d.metered, _ = d.op.(query.Metered)
 	case p.query != nil:
 		d.times, d.headers = p.query.TimeOptions(), p.query.Filter.ReadsHeaders()
 	default:

@@ -197,7 +197,8 @@ func (r *Executor) replayRecords() error {
 			return errJournalDamaged
 		}
 	}
-	for ; v.i < len(v.page.messages) && r.taken < pipeStepMessages && r.takenBytes < pipeStepBytes; v.i++ {
+	for ; v.i < len(v.page.messages) && r.taken < pipeStepMessages && r.takenBytes < pipeStepBytes &&
+		r.takenWork < pipeStepWork; v.i++ {
 		var m query.Message
 		v.page.get(v.i, &m)
 		if err := r.replayRecord(m.Value, m.Offset); err != nil {

@@ -32,6 +32,7 @@ type draft struct {
 	lettersBytes int
 
 	taken, takenBytes int // of messages
+	takenWork         int // see query.Metered
 	entry             journalEntry
 }
 
@@ -140,7 +141,8 @@ func (r *Executor) canTakeMore() bool {
 		n += r.oldStateBytes / pipeStatePerStep
 	}
 	return r.entry.count < n*pipeStepMessages && r.takenBytes < n*pipeStepBytes && len(r.rows) < pipeStepRows &&
-		!r.full() && r.fits() && (r.tables == nil || r.foundBytes() < r.pieceBytes()/2)
+		r.takenWork < pipeStepWork && !r.full() && r.fits() &&
+		(r.tables == nil || r.foundBytes() < r.pieceBytes()/2)
 }
 
 // full reports whether the step has all the rows that it may have.
@@ -219,6 +221,9 @@ func (r *Executor) push(c *pipeCursor, action journalAction) (late, skipped bool
 	}
 	if err == nil && r.rowBytesLeft < 0 {
 		err = fmt.Errorf("it produces more than %d bytes of rows", pipeMessageRows)
+	}
+	if r.metered != nil {
+		r.takenWork += r.metered.TakeWork(int(c.source))
 	}
 	late, why := r.op.Dropped()
 	if late {

@@ -337,3 +337,27 @@ func TestAPipelineAllocatesNothingForAMessage(t *testing.T) {
 		t.Errorf("%.0f allocations for %d messages", read-produced, messages)
 	}
 }
+
+func TestAStepOfAStatementEndsByItsWorkEvenWithoutRows(t *testing.T) {
+	const join = " FROM l a JOIN r b ON a.k = b.k AND b._time BETWEEN a._time - INTERVAL '1 day' AND a._time + " +
+		"INTERVAL '1 day'"
+	for _, statement := range []string{
+		"SELECT a.k" + join + " AND a.k < b.k",
+		"SELECT count(*)" + join + " GROUP BY TUMBLE(a._time, INTERVAL '1 day')",
+		"SELECT k FROM l WHERE k || '" + strings.Repeat("x", 100_000) + "' = 'y'",
+	} {
+		f := newStore(t, 1, "l", "r")
+		topics := []string{"l", "r"}[:1+strings.Count(statement, "JOIN")]
+		for _, topic := range topics {
+			f.produceTo(topic, 0, slices.Repeat([]string{`{"k":1}`}, 600)...)
+		}
+		s := f.pipeline("p", `"sql":"CREATE PIPELINE p INTO out AS `+statement+`"`, topics...)
+		for s.counts.Scanned == 0 {
+			testkit.Must(t, s.once().Err)
+		}
+		first := s.counts.Scanned
+		if all := s.drain(); first == all || all != uint64(600*len(topics)) {
+			t.Errorf("%.40s: the first step took %d of %d messages", statement, first, all)
+		}
+	}
+}

@@ -1,0 +1,146 @@
+package query_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"ayder/query"
+)
+
+// numbered returns n messages. Each %[1]d in the format is the message's number.
+func numbered(n int, format string) (messages []string) {
+	for i := range n {
+		messages = append(messages, fmt.Sprintf(format, i))
+	}
+	return messages
+}
+
+// expiresAfter is a deadline that has passed when it is asked for once more than n times.
+func expiresAfter(n int) func() bool {
+	return func() bool {
+		n--
+		return n < 0
+	}
+}
+
+const withinADay = " b._time BETWEEN a._time - INTERVAL '1 day' AND a._time + INTERVAL '1 day'"
+
+func TestGroupsThatAreNotShownDoNotCountAsOutput(t *testing.T) {
+	all := topics{"t": numbered(500, `{"i":%[1]d,"s":"text %[1]d"}`)}
+	found, rows := all.run(t, "SELECT max(s) AS s FROM t GROUP BY i ORDER BY i DESC LIMIT 1",
+		query.Limits{OutputBytes: 1000})
+	if found.Truncated || !slices.Equal(rows, []string{`{"s":"text 499"}`}) {
+		t.Errorf("got %v, truncated by %q", rows, found.TruncatedBy)
+	}
+}
+
+func TestAStoppedJoinGivesNoOuterRowForAMessageWhosePartnerItHasNotRead(t *testing.T) {
+	all := topics{"a": numbered(2000, `{"k":%d}`), "b": numbered(2000, `{"k":%d}`)}
+	slices.Reverse(all["b"])
+	for _, l := range []query.Limits{{Expired: expiresAfter(1)}, {StateBytes: 100_000}} {
+		found, rows := all.run(t, "SELECT a.k FROM a LEFT JOIN b ON a.k = b.k AND"+withinADay+" WHERE b.k IS NULL", l)
+		if !found.Truncated || len(rows) > 0 {
+			t.Errorf("%d rows, truncated by %q; every message has a partner", len(rows), found.TruncatedBy)
+		}
+	}
+}
+
+func TestAJoinEndsAtItsLimit(t *testing.T) {
+	all := topics{"a": numbered(2000, `{"k":%d}`), "b": append([]string{`{"k":0}`}, numbered(2000, `{"k":-1%d}`)...)}
+	for _, join := range []string{"JOIN", "LEFT JOIN"} {
+		found, rows := all.run(t, "SELECT a.k FROM a "+join+" b ON a.k = b.k AND"+withinADay+" LIMIT 1",
+			query.Limits{Expired: expiresAfter(1)})
+		if found.Truncated || len(rows) != 1 || found.Scanned != 2 {
+			t.Errorf("%s: %v of %d messages, truncated by %q", join, rows, found.Scanned, found.TruncatedBy)
+		}
+	}
+}
+
+// An outer row is certain only at the end, because the partner may be far out of order.
+func TestAnOuterJoinWithALimitStillFindsALatePartner(t *testing.T) {
+	all := topics{
+		"a": numbered(50, `{"k":%[1]d,"at":%[1]d0}`)[1:],
+		"b": append(numbered(50, `{"k":%[1]d,"at":%[1]d0}`)[2:], `{"k":1,"at":10}`),
+	}
+	_, rows := all.run(t, "SELECT a.k FROM a LEFT JOIN b ON a.k = b.k AND b.at BETWEEN a.at AND a.at + "+
+		"INTERVAL '5 milliseconds' WHERE b.k IS NULL LIMIT 1", query.Limits{})
+	if len(rows) > 0 {
+		t.Errorf("got %v; every message has a partner", rows)
+	}
+}
+
+func TestASelectLooksAtItsDeadlineAsOftenAsItsWorkRequires(t *testing.T) {
+	const megabyte = "rpad('', 1100000 + a.i, 'x')"
+	all := topics{
+		"a": numbered(40, `{"k":1,"i":%d}`),
+		"b": append(numbered(50, `{"k":1%d}`), `{"k":1,"i":0}`), // after all of a, so that those wait
+	}
+	for _, statement := range []string{
+		"SELECT a.i FROM a JOIN b ON a.k = b.k AND" + withinADay + " AND length(" + megabyte + ") < b.i",
+		"SELECT a.i FROM a JOIN b ON a.k = b.k AND" + withinADay + " AND length(" + megabyte + ") > b.i",
+		"SELECT length(" + megabyte + ") FROM a LEFT JOIN b ON a.k = b.k + 1 AND" + withinADay,
+	} {
+		if found, _ := all.run(t, statement, query.Limits{Expired: expiresAfter(5)}); found.TruncatedBy != "time" {
+			t.Errorf("%s: truncated by %q", statement, found.TruncatedBy)
+		}
+	}
+}
+
+func TestAQueryThatIsOutOfTimeStopsCountingDistinctValuesOfHoppingWindows(t *testing.T) {
+	var all []string
+	for i := range 20_000 {
+		all = append(all, fmt.Sprintf(`{"i":%d,"at":%d}`, i, i%100))
+	}
+	reading := len(all) / 250
+	found, rows := topics{"t": all}.run(t,
+		"SELECT count(DISTINCT i) FROM t GROUP BY HOP(at, INTERVAL '1 millisecond', INTERVAL '1 second')",
+		query.Limits{Expired: expiresAfter(reading)})
+	if found.Scanned != len(all) || found.TruncatedBy != "time" || len(rows) > 200 {
+		t.Errorf("%d rows of %d messages, truncated by %q", len(rows), found.Scanned, found.TruncatedBy)
+	}
+}
+
+func TestARowThatIsTooLargeFailsItsQuery(t *testing.T) {
+	all := topics{"t": {`{"s":"` + strings.Repeat("x", 1<<20) + `"}`}}
+	more := strings.Repeat(", s", 16)
+	for statement, want := range map[string]string{
+		"SELECT s" + more + " FROM t":            "select fewer columns",
+		"SELECT s" + more + " FROM t GROUP BY s": "select fewer columns",
+		"SELECT 1 FROM t ORDER BY s" + more:      "ORDER BY",
+	} {
+		p, _ := all.compile(t, statement)
+		if _, err := p.Run(query.Limits{}, nil, all.messages("t")); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v", statement, err)
+		}
+	}
+}
+
+func TestAPipelineRefusesToSortRowsThatAreFarLargerThanTheirWindows(t *testing.T) {
+	all := topics{"t": numbered(40, `{"i":%d,"at":0}`)}
+	statement := "SELECT max(i) || '" + strings.Repeat("x", 100_000) + "' AS s" + strings.Repeat(", s", 9) +
+		" FROM t GROUP BY i, TUMBLE(at, INTERVAL '1 second') ORDER BY i"
+	for limit, want := range map[string]string{"": "add a LIMIT", " LIMIT 2": "<nil>"} {
+		op := all.operator(t, statement+limit)
+		for m := range all.messages("t") {
+			if err := op.Push(0, m, nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := query.AsWindowed(op).Advance(0, 1000, func(query.Row) {}); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("with %q: got %v", limit, err)
+		}
+	}
+}
+
+func TestAStarGivesALimitedNumberOfColumns(t *testing.T) {
+	var all []string
+	for i := range 30 {
+		all = append(all, "{"+strings.Join(numbered(5000, fmt.Sprintf(`"%d-%%d":1`, i)), ",")+"}")
+	}
+	found, rows := topics{"t": all}.run(t, "SELECT * FROM t", query.Limits{})
+	if len(rows) != 20 || len(found.Columns) != 100_000 || found.TruncatedBy != "output" {
+		t.Errorf("%d rows, %d columns, truncated by %q", len(rows), len(found.Columns), found.TruncatedBy)
+	}
+}
