@@ -82,7 +82,7 @@ const (
 
 // Limits of the streams of patterns (pattern_subscriber.go).
 const (
-	tailedBytesMax = 128 << 20 // of all together
+	tailedBytesMax = 128 << 20 // of one token
 	tailedBytes    = 512       // counted for each partition of each, with its subscription
 
 	patternIDEvery    = time.Second
@@ -91,7 +91,7 @@ const (
 
 // Limits of the series of polls (poll_series.go).
 const (
-	seriesBytesMax       = 64 << 20 // of all together
+	seriesBytesMax       = 64 << 20 // of one token
 	seriesPartitionBytes = 1 << 10  // counted for each series and each partition in it, with their subscriptions
 	seriesScannedMax     = 128      // partitions that cost less to look at than another page does
 	seriesCheckEvery     = 3 * time.Second

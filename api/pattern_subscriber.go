@@ -6,9 +6,12 @@ import (
 	"math"
 
 	"ayder/api/page"
+	"ayder/api/wire"
 	"ayder/broker"
+	"ayder/broker/eval"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/budget"
 )
 
 // patternSubscriber streams the topics that match a pattern to one client (docs/decisions/0050-patterns.md). The
@@ -24,6 +27,7 @@ type patternSubscriber struct {
 
 	topics     map[uint32][]*tailedPartition
 	partitions int
+	memory     *budget.Holding
 	lastTopic  uint32 // the newest that it has compared with the pattern
 	catalogue  broker.Subscription
 	due        []*tailedPartition // that may have messages, in the order of their turns
@@ -47,11 +51,41 @@ type tailedPartition struct {
 	searches     bool // next has yet to be found by the id that the stream resumes after
 }
 
-var errPatternLimit = problem.LimitReached.With("a stream reads at most %d topics and %d partitions, and the pattern "+
-	"matches too many", engine.PatternTopicsMax, engine.PatternPartitionsMax)
+var errNoStreamMemory = problem.Overloaded.With("the token's share of the memory for streams of patterns is used up")
+
+// checkSize refuses for good a stream that would be too large even on an idle server.
+func (sub *patternSubscriber) checkSize(topics, partitions int) error {
+	most := min(engine.PatternPartitionsMax, sub.loop.server.plain.StreamMemory.OwnerBytes()/tailedBytes)
+	if topics <= engine.PatternTopicsMax && partitions <= most {
+		return nil
+	}
+	return problem.LimitReached.With("with this server's memory, a stream reads at most %d topics and %d partitions, "+
+		"but the pattern matches %d and %d", engine.PatternTopicsMax, most, topics, partitions)
+}
+
+// admit reserves the memory for all that matches at once, so that no lack of it hides a limit.
+func (sub *patternSubscriber) admit(token string) error {
+	topics, partitions := 0, 0
+	for t := range sub.loop.engine.AllTopics() {
+		if sub.pattern.Matches(t.Name()) {
+			topics++
+			partitions += int(t.Partitions())
+		}
+	}
+	if err := sub.checkSize(topics, partitions); err != nil {
+		return err
+	}
+	if sub.memory = sub.loop.server.plain.StreamMemory.Admit(token, partitions*tailedBytes); sub.memory == nil {
+		return errNoStreamMemory
+	}
+	return nil
+}
 
 func (sub *patternSubscriber) start(x *exchange) (reply, error) {
 	l := sub.loop
+	if err := sub.admit(x.TokenIdentity()); err != nil {
+		return reply{}, err
+	}
 	sub.topics = map[uint32][]*tailedPartition{}
 	if err := sub.findTopics(); err != nil {
 		sub.gone(l)
@@ -61,7 +95,14 @@ func (sub *patternSubscriber) start(x *exchange) (reply, error) {
 		sub.failOn(sub.findTopics())
 		sub.stream.notify()
 	})
-	return l.beginStream(x, sub.Form == page.Events, sub), nil
+	head := reply{contentType: wire.LinesType}
+	if sub.Form == page.Events {
+		head.contentType = wire.EventsType
+	}
+	if len(sub.topics) == 0 {
+		head.header = "Ayder-Warning: " + eval.NoTopicWarning(sub.pattern.Glob) + "\r\n"
+	}
+	return l.beginStreamWith(x, head, sub), nil
 }
 
 func (sub *patternSubscriber) failOn(err error) {
@@ -88,15 +129,12 @@ func (sub *patternSubscriber) follow(t *engine.Topic) error {
 	l, begun := sub.loop, sub.stream != nil
 	have := len(sub.topics[t.ID()])
 	added := int(t.Partitions()) - have
-	switch {
-	case added <= 0, sub.untilEnd && begun:
+	if added <= 0 || (sub.untilEnd && begun) {
 		return nil
-	case have == 0 && len(sub.topics) >= engine.PatternTopicsMax, sub.partitions+added > engine.PatternPartitionsMax:
-		return errPatternLimit
-	case int(l.server.tailed.Load())+added > l.server.broker.Options().Memory.Share(tailedBytesMax)/tailedBytes:
-		return problem.Overloaded.With("the memory for streams of patterns is used up")
 	}
-	sub.countPartitions(added)
+	if err := sub.grow(have == 0, added); err != nil {
+		return err
+	}
 	for _, p := range broker.PartitionsOf(t)[have:] {
 		at := &tailedPartition{Partition: p, topic: t.Name(), end: math.MaxUint64}
 		if !begun {
@@ -112,9 +150,24 @@ func (sub *patternSubscriber) follow(t *engine.Topic) error {
 	return nil
 }
 
+// grow makes room for more partitions. A stream never outgrows the size with which it could be resumed.
+func (sub *patternSubscriber) grow(newTopic bool, added int) error {
+	topics, partitions := len(sub.topics), sub.partitions+added
+	if newTopic {
+		topics++
+	}
+	if err := sub.checkSize(topics, partitions); err != nil {
+		return err
+	}
+	if !sub.memory.Resize(max(sub.memory.Bytes(), partitions*tailedBytes)) { // admit has reserved ahead
+		return errNoStreamMemory
+	}
+	sub.countPartitions(added)
+	return nil
+}
+
 func (sub *patternSubscriber) countPartitions(added int) {
 	sub.partitions += added
-	sub.loop.server.tailed.Add(int64(added))
 	sub.loop.counters.Tailed.Add(int64(added))
 }
 
@@ -303,6 +356,7 @@ func (sub *patternSubscriber) drop(topic uint32) {
 		sub.settle(at, at.owed)
 	}
 	sub.countPartitions(-len(sub.topics[topic]))
+	sub.memory.Resize(sub.partitions * tailedBytes)
 	delete(sub.topics, topic)
 }
 
@@ -369,4 +423,5 @@ func (sub *patternSubscriber) gone(l *loop) {
 	for topic := range sub.topics {
 		sub.drop(topic)
 	}
+	sub.memory.Release()
 }

@@ -48,7 +48,7 @@ func (l *loop) newPollPage(x *exchange, mine broker.Assignment) *pollPage {
 		pp.list = slices.DeleteFunc(pp.list, func(p position) bool { return l.engine.Partition(p.stream) == nil })
 	}
 	if series == nil && a.has(pAfter) {
-		series = l.series.begin(mine, pp.list)
+		series = l.series.begin(x.TokenIdentity(), mine, pp.list)
 	}
 	if series != nil {
 		pp.inSeries = series.nextPage(pp.list)

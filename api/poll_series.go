@@ -9,6 +9,7 @@ import (
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/budget"
 	"ayder/internal/record"
 )
 
@@ -27,6 +28,7 @@ type pollSeries struct {
 	partitions []broker.Watched[seriesPartition]
 	watch      broker.Watch[seriesPartition]
 	catalogue  broker.Subscription // for the next generation
+	memory     *budget.Holding
 
 	after   string      // the token of the page that partitions are after; empty before the second poll
 	latest  *seriesPage // which the member may or may not have got; may be nil
@@ -56,10 +58,9 @@ type seriesPage struct {
 
 // allSeries are those of one loop.
 type allSeries struct {
-	loop       *loop
-	byMember   map[seriesKey]*pollSeries
-	partitions int    // of all together
-	tokens     uint64 // the last one
+	loop     *loop
+	byMember map[seriesKey]*pollSeries
+	tokens   uint64 // the last one
 }
 
 func newAllSeries(l *loop) allSeries {
@@ -72,18 +73,18 @@ func seriesKeyOf(mine broker.Assignment) seriesKey {
 }
 
 // begin replaces a member's series by one over these positions. It returns nil if there is no memory for that.
-func (all *allSeries) begin(mine broker.Assignment, list []position) *pollSeries {
+func (all *allSeries) begin(token string, mine broker.Assignment, list []position) *pollSeries {
 	l, key := all.loop, seriesKeyOf(mine)
 	if old := all.byMember[key]; old != nil {
 		old.end()
 	}
-	most := l.server.broker.Options().Memory.Share(seriesBytesMax) / seriesPartitionBytes
-	if all.partitions+len(all.byMember)+len(list) >= most {
+	memory := l.server.plain.SeriesMemory.Admit(token, (1+len(list))*seriesPartitionBytes)
+	if memory == nil {
 		l.counters.SeriesRefused.Add(1)
 		return nil
 	}
 	s := &pollSeries{
-		all: all, key: key, member: mine, usedAt: l.net.Now(),
+		all: all, key: key, member: mine, memory: memory, usedAt: l.net.Now(),
 		idleMax: int64(mine.Member.SessionMs) * 1e6, partitions: make([]broker.Watched[seriesPartition], len(list)),
 	}
 	s.watch = broker.Watch[seriesPartition]{Loop: l.broker, Notify: s.notify}
@@ -96,7 +97,6 @@ func (all *allSeries) begin(mine broker.Assignment, list []position) *pollSeries
 	s.catalogue.Group = mine.Group.Name()
 	l.broker.Subscribe(&s.catalogue, broker.Catalogue, s.endIfOutdated)
 	all.byMember[key] = s
-	all.partitions += len(list)
 	l.counters.Series.Add(1)
 	s.check(s.usedAt)
 	return s
@@ -252,7 +252,7 @@ func (s *pollSeries) end() {
 	s.ended = true
 	all := s.all
 	delete(all.byMember, s.key)
-	all.partitions -= len(s.partitions)
+	s.memory.Release()
 	all.loop.counters.Series.Add(-1)
 	all.loop.broker.StopTimer(&s.timer)
 	all.loop.broker.Unsubscribe(&s.catalogue)

@@ -188,7 +188,11 @@ func TestSeriesEnds(t *testing.T) {
 	r.wantEnded()
 	f.awaitNoSubscriptions()
 
-	f.onLoops(func(l *loop) { l.series.partitions += seriesBytesMax / seriesPartitionBytes })
+	f.onLoops(func(l *loop) {
+		for _, other := range []string{"ann", "bob", "cat"} {
+			l.server.plain.SeriesMemory.Admit(other, seriesBytesMax/2)
+		}
+	})
 	if _, a := f.beginSeries(); a.Page != "" || len(a.Partitions) != 2 {
 		t.Errorf("without memory: %+v", a)
 	}

@@ -128,6 +128,17 @@ func (r *Request) CheckNoPrefix() error {
 // same key need not have the same rights.
 func (r *Request) Tenant() string { return r.grants().Tenant(r.role) }
 
+// TokenIdentity is the key of the token's share of memory. A reload or a renewed JWT does not change it.
+func (r *Request) TokenIdentity() string {
+	if r.Scope == nil {
+		return ""
+	}
+	return r.Scope.Identity()
+}
+
+// CanSeeTokens reports whether the token may learn the names of others: only if it administers the whole server.
+func (r *Request) CanSeeTokens() bool { return !r.HasPrefix() && !r.As(auth.Admin).HasPrefix() }
+
 // CheckSomeTopic refuses a token whose grants fit only the paths of streams. It guards what the users of topics share.
 func (r *Request) CheckSomeTopic() error {
 	if !slices.ContainsFunc(r.narrow(""), func(g auth.Grant) bool {
@@ -181,7 +192,8 @@ func (r *Request) CanAccessAll(names []string) bool {
 func (r *Request) Pattern(glob string) (*engine.Pattern, error) {
 	switch {
 	case !engine.ValidGlob(glob):
-		return nil, problem.BadTopic.With("a pattern must be 1 to 249 characters of A-Z a-z 0-9 . _ - and *")
+		return nil, problem.BadTopic.With("a pattern must be 1 to 249 characters of A-Z a-z 0-9 . _ - and *; " +
+			"the only wildcard is *, for any run of characters, dots included, as in orders.*")
 	case engine.NamesDeadLetters(glob):
 		return nil, problem.BadTopic.With("no pattern matches a topic that ends in .dead; read those by name")
 	}
@@ -420,7 +432,7 @@ func (r *Request) Subjects() []*engine.Subject {
 // LimitSlowEntry removes what the token may not know of a slow request: the names and sizes of what it cannot access,
 // and, unless it administers the whole server, who has sent it.
 func (r *Request) LimitSlowEntry(e *slow.Entry) {
-	if r.HasPrefix() || r.As(auth.Admin).HasPrefix() {
+	if !r.CanSeeTokens() {
 		e.Token = ""
 	}
 	if !r.CanAccess(e.Topic) {

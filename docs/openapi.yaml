@@ -256,6 +256,9 @@ paths:
         that is behind gets its next id when it has caught up. Resuming repeats what came after the id, and perhaps its last millisecond.
         A `reset` event tells of messages that may be lost, and of a restore. A stream of lines cannot be resumed, and
         ends with an error if unread messages are deleted.
+
+        If no topic matches yet, the header `Ayder-Warning` says so. A stream that is too large for the server's memory gets
+        409 `limit_reached`, and one for which the token's share of it has no room at present gets 503 `overloaded`.
       x-role: read
       parameters:
         - {name: pattern, in: query, required: true, schema: {$ref: '#/components/schemas/Pattern'}}
@@ -3329,7 +3332,7 @@ paths:
                           type: string
                           description: >-
                             no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup,
-                            backup_upkeep, lagging, disk_low, memory_full, connection_limit, idempotency, overloaded, elections, slow, certificate, tokens, reload, clock, runner, pipeline, repeated_commit,
+                            backup_upkeep, lagging, disk_low, memory_full, stream_memory, connection_limit, idempotency, overloaded, elections, slow, certificate, tokens, reload, clock, runner, pipeline, repeated_commit,
                             pipeline_loss, pipeline_memory, pipeline_rights, pipeline_dead_letters, link, hand_over, group_full, group_loss, writes_refused, group_at_risk, group_unread, shared_groups, restored, edge, move, mixed_versions or unchecked. Later versions may add some.
                         severity: {type: string, enum: [critical, warning, notice]}
                         node_id: {type: string, description: absent for the cluster as a whole}
@@ -4506,6 +4509,7 @@ components:
         generation: {type: integer, format: int64, description: log index of the group's last change}
         assigned: {type: array, items: {$ref: '#/components/schemas/Place'}, description: the partitions that the member owns}
         revoked: {type: array, items: {$ref: '#/components/schemas/Place'}, description: the partitions that it must stop handling before it acknowledges this generation}
+        warning: {type: string, description: 'in the response to a join, if its pattern matches no topic yet'}
     Polled:
       type: object
       required: [messages, count, partitions, truncated, heartbeat_ms, generation]

@@ -70,6 +70,7 @@ func JoinGroup(r *Request) (any, error) {
 		HeartbeatMs uint64 `json:"heartbeat_ms"`
 		Generation  uint64 `json:"generation"`
 		shares
+		Warning string `json:"warning,omitempty"`
 	}
 	var q joinRequest
 	if err := wire.DecodeCommand(r.Body, &q); err != nil {
@@ -89,6 +90,7 @@ func JoinGroup(r *Request) (any, error) {
 	return answer{
 		Group: a.Group.Name(), Member: a.Member.Name(), SessionMs: a.Member.SessionMs, HeartbeatMs: a.HeartbeatMs(),
 		Generation: a.Group.Generation(), shares: r.sharesOf(a.Shares, new(groupSharesMax)),
+		Warning: r.hintIfUnmatched(m.Pattern),
 	}, nil
 }
 

@@ -64,6 +64,8 @@ type Server struct {
 	RepeatedCommits RepeatedCommits
 	RefusedWrites   warn.Topics
 
+	StreamMemory, SeriesMemory *budget.Pool // for streams of patterns and series of polls, by TokenIdentity
+
 	selfCalls atomic.Int32 // calls of Self under way
 	checks    problemChecks
 }

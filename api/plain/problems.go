@@ -198,6 +198,7 @@ func (r *Request) localReport(routes func(context.Context) []health.Problem) (re
 	r.addEdges(own)
 	r.addMoves(own)
 	r.addRefusedWrites(own)
+	r.addFullPools(own)
 	for _, p := range s.RepeatedCommits.problems(r.CanAccessGroup) {
 		own.Add(p)
 	}

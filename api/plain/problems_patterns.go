@@ -3,8 +3,10 @@ package plain
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"ayder/engine"
+	"ayder/internal/budget"
 	"ayder/internal/health"
 )
 
@@ -29,4 +31,31 @@ func (r *Request) addFullGroups(l *health.List, all []*engine.Membership) {
 				engine.PatternTopicsMax, engine.PatternPartitionsMax),
 		})
 	}
+}
+
+// refusalListedFor is how long a pool's last refusal is a problem. Its clients retry much sooner.
+const refusalListedFor = 5 * time.Minute
+
+// addFullPools tells only a token without a prefix, since the figures are of all tenants.
+func (r *Request) addFullPools(l *health.List) {
+	if !r.HasPrefix() {
+		r.addFullPool(l, r.Server.StreamMemory, "streams of patterns", "some were refused or ended")
+		r.addFullPool(l, r.Server.SeriesMemory, "series of polls", "some members use plain polls, which cost more")
+	}
+}
+
+func (r *Request) addFullPool(l *health.List, pool *budget.Pool, users, effect string) {
+	s := pool.Stats()
+	if s.RefusedAt.IsZero() || time.Since(s.RefusedAt) > refusalListedFor {
+		return
+	}
+	reason := fmt.Sprintf("the memory for %s, or a token's share of it, is used up, so %s: %d of %d KiB are in use",
+		users, effect, s.Used>>10, s.Limit>>10)
+	if token, bytes := pool.Largest(); token != "" && r.CanSeeTokens() {
+		reason += fmt.Sprintf(", %d by the token %s", bytes>>10, token)
+	}
+	l.Add(health.Problem{
+		Kind: health.StreamMemory, Subject: users, Reason: reason,
+		Advice: "read fewer partitions with that token, give each service its own token, or raise --memory-limit",
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
 
 	"ayder/broker/problem"
 	"ayder/internal/jsonscan"
@@ -100,7 +101,12 @@ func (q *SQLQuery) warnings(t *Task, rows *query.Rows) (all []string) {
 
 // NoTopicWarning is for a pattern that matches nothing. Topics that the token cannot read do not count.
 func NoTopicWarning(pattern string) string {
-	return fmt.Sprintf("the pattern %q matches no topic", pattern)
+	warning := fmt.Sprintf("the pattern %q matches no topic", pattern)
+	if strings.Contains(pattern, ".*") {
+		warning += fmt.Sprintf("; it is not a regular expression, so a dot matches only a dot, unlike the star in %q",
+			strings.ReplaceAll(pattern, ".*", "*"))
+	}
+	return warning
 }
 
 // render refuses CSV that is far larger than its rows, as it is where each of them has a few of very many columns.

@@ -31,6 +31,7 @@ const (
 	Lagging        Kind = "lagging"
 	DiskLow        Kind = "disk_low"
 	MemoryFull     Kind = "memory_full"
+	StreamMemory   Kind = "stream_memory"
 	Idempotency    Kind = "idempotency"
 	Overloaded     Kind = "overloaded"
 	Elections      Kind = "elections"
@@ -99,6 +100,7 @@ var Kinds = []KindInfo{
 	{Lagging, Warning, ScopeNodes, true},
 	{DiskLow, Warning, ScopeNodes, true},
 	{MemoryFull, Warning, ScopeOther, false},
+	{StreamMemory, Warning, ScopeOther, false},
 	{Idempotency, Warning, ScopeOther, false},
 	{Overloaded, Warning, ScopeOther, false},
 	{Elections, Warning, ScopeOther, false}, // a rolling restart causes them itself

@@ -36,6 +36,7 @@ func checkPattern(f *pflag.FlagSet, from string) error {
 type patternReader struct {
 	*consumer
 	lastID  string
+	warned  bool
 	pending []message // that have arrived together, and are printed together
 }
 
@@ -52,6 +53,10 @@ func (c *consumer) readPattern(from string) error {
 		var failure error // The library would repeat the request after it, and so print messages again.
 		q.header = map[string]string{"Last-Event-ID": r.lastID}
 		err := c.s.client.exchange(c.s.ctx, q, func(resp *http.Response) error {
+			if hint := resp.Header.Get("Ayder-Warning"); hint != "" && !r.warned {
+				r.warned = true
+				c.s.warn("%s", hint)
+			}
 			failure = r.printAll(resp.Body)
 			return nil
 		})
