@@ -88,6 +88,9 @@ func heartbeat(l *loop, x *exchange) (reply, error) {
 	if !engine.ValidName(q.Member) {
 		return reply{}, wire.ErrBadMemberID
 	}
+	if err := l.broker.Members().FollowRights(&x.Request, x.args.group, []byte(q.Member)); err != nil {
+		return reply{}, err
+	}
 	a, err := l.broker.Members().Heartbeat(&x.Request, x.args.group, []byte(q.Member), q.Generation, true)
 	if err != nil {
 		return reply{}, err
@@ -95,7 +98,12 @@ func heartbeat(l *loop, x *exchange) (reply, error) {
 	b := jsonscan.AppendString(append(l.body[:0], `{"ok":true,"group":`...), x.args.group)
 	b = jsonscan.AppendString(append(b, `,"member":`...), []byte(q.Member))
 	b = jsonscan.AppendUintMember(b, "session_ms", uint64(a.Member.SessionMs))
-	l.body = append(appendAssignment(b, a), '}')
+	if x.wantsChanges(a) {
+		b = jsonscan.AppendUintMember(appendGeneration(b, a), "rebalanced", a.Group.Rebalanced())
+	} else {
+		b = appendAssignment(b, a)
+	}
+	l.body = append(b, '}')
 	return reply{status: 200, body: l.body}, nil
 }
 

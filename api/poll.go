@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"slices"
 
 	"ayder/api/plain"
@@ -45,10 +46,11 @@ type position struct {
 	start     uint64 // where it would have begun, if it has committed only in other partitions
 	hasStart  bool
 	next      uint64
-	count     int32          // of its messages in a poll's page
-	slot      int32          // among the partitions of a pollSeries
-	floor     uint64         // as of first
-	history   broker.History // that covers end
+	count     int32            // of its messages in a poll's page
+	added     bool             // to the member's series, and the member has not been told yet
+	inSeries  *seriesPartition // nil without a series
+	floor     uint64           // as of first
+	history   broker.History   // that covers end
 }
 
 // reached is where the group was. One that is new to the topic begins at the floor, and has lost nothing.
@@ -76,7 +78,10 @@ func poll(l *loop, x *exchange) (reply, error) {
 	if err := l.broker.Route(&x.Request, broker.Catalogue); err != nil {
 		return reply{}, err
 	}
-	if x.poll == nil {
+	if x.poll == nil { // A poll that has waited may have an older JWT than the member's last request.
+		if err := l.broker.Members().FollowRights(&x.Request, a.group, a.member); err != nil {
+			return reply{}, err
+		}
 		x.poll = &memberPoll{known: a.generation}
 		if !a.has(pGeneration) {
 			x.poll.known = l.broker.Members().LastSentGeneration(&x.Request, a.group, a.member)
@@ -86,6 +91,10 @@ func poll(l *loop, x *exchange) (reply, error) {
 		}
 	}
 	mine, from, err := l.admitPoll(x)
+	if errors.Is(err, problem.UnknownMember) && a.has(pAfter) &&
+		l.broker.Members().Holds(&x.Request, a.group, a.member) {
+		err = problem.PageUnknown // Rights have changed while it waited. The next poll follows them, and needs no join.
+	}
 	if err != nil {
 		return reply{}, err
 	}
@@ -97,7 +106,8 @@ func poll(l *loop, x *exchange) (reply, error) {
 	}
 	x.poll.waitMaxMs = int64(mine.Member.SessionMs) / 3
 	a.waitMs = min(a.waitMs, x.poll.waitMaxMs)
-	if some := x.poll.refresh(l.server.broker, a.group); !some && x.poll.known == generation && l.longPolls.mayWait(x) {
+	upToDate := x.poll.known == generation || x.poll.series != nil // A series can tell its changes with the next page.
+	if some := x.poll.refresh(l.server.broker, a.group); !some && upToDate && l.longPolls.mayWait(x) {
 		return l.awaitMessages(x)
 	}
 	return l.finishOnConnLoop(x, l.newPollPage(x, mine))
@@ -132,6 +142,12 @@ func (l *loop) admitPoll(x *exchange) (mine broker.Assignment, from map[record.S
 		x.poll.series, err = l.series.resume(mine, x.poll.known, a.after)
 	}
 	return mine, from, err
+}
+
+// wantsChanges reports that a member with a pattern has asked to be told only how its partitions change. That is a
+// header, because older servers refuse a parameter that they do not know.
+func (x *exchange) wantsChanges(mine broker.Assignment) bool {
+	return mine.Member.Pattern != nil && string(x.req.Lookup("ayder-assignment")) == "changes"
 }
 
 func (x *exchange) checkPollStream() error {

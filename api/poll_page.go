@@ -51,6 +51,9 @@ func (l *loop) newPollPage(x *exchange, mine broker.Assignment) *pollPage {
 		series = l.series.begin(x.TokenIdentity(), mine, pp.list)
 	}
 	if series != nil {
+		if !pp.onlyNews {
+			series.followsTopics = x.wantsChanges(mine)
+		}
 		pp.inSeries = series.nextPage(pp.list)
 	}
 	if !x.route.is(safe) { // The body of a POST would have to be kept and searched for its cluster with every page.
@@ -142,9 +145,9 @@ func (pp *pollPage) whyMissing(b *broker.Broker) error {
 // pass has nothing to do, because a poll has no filter.
 func (pp *pollPage) pass(*exchange) bool { return false }
 
-// continueIn leaves a new generation to the member, since the poll that names it hands partitions over.
+// continueIn leaves a rebalance to the member, since the poll that names its generation hands partitions over.
 func (pp *pollPage) continueIn(s *pageStream) bool {
-	if pp.inSeries == nil || pp.known != pp.assignment.Group.Generation() || pp.truncated() {
+	if pp.inSeries == nil || (!pp.onlyNews && pp.known != pp.assignment.Group.Generation()) || pp.truncated() {
 		return false
 	}
 	s.after = append(s.after[:0], pp.inSeries.token...)
@@ -175,7 +178,7 @@ func (pp *pollPage) reply(l *loop) reply {
 	var resets []problem.Reset
 	for i := range pp.list {
 		p := &pp.list[i]
-		if pp.onlyNews && p.next <= p.from {
+		if pp.onlyNews && p.next <= p.from && !p.added {
 			continue
 		}
 		if len(b) > empty {
@@ -186,6 +189,7 @@ func (pp *pollPage) reply(l *loop) reply {
 	}
 	b = wire.AppendResets(strconv.AppendBool(append(b, `],"truncated":`...), pp.truncated()), resets)
 	if pp.inSeries != nil {
+		b = appendRemoved(b, pp.inSeries.removed)
 		b = append(append(append(b, `,"page":"`...), pp.inSeries.token...), '"')
 		pp.inSeries.sent.Store(true)
 	}
@@ -197,10 +201,24 @@ func (pp *pollPage) reply(l *loop) reply {
 	return reply{status: 200, contentType: pg.ContentType(), body: append(b, '}')}
 }
 
+func appendRemoved(b []byte, removed []seriesPlace) []byte {
+	if len(removed) == 0 {
+		return b
+	}
+	b = append(b, `,"removed":[`...)
+	for _, p := range removed {
+		b = append(appendPlace(append(b, '{'), p.topic, p.stream.Partition), "},"...)
+	}
+	return append(b[:len(b)-1], ']')
+}
+
 func (pp *pollPage) appendPosition(b []byte, p *position, commits wire.CommitIsLast) []byte {
 	b = appendPlace(append(b, '{'), p.topic, p.stream.Partition)
 	if pp.page.Form == page.Binary {
 		b = jsonscan.AppendUintMember(b, "count", uint64(p.count))
+	}
+	if p.added {
+		b = append(b, `,"added":true`...)
 	}
 	b = jsonscan.AppendUintMember(b, "next_offset", p.next)
 	if p.has && !commits.Null(p.committed) {

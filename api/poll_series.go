@@ -19,16 +19,20 @@ const seriesStart = "start"
 // pollSeries lets each poll of a member go on after the last page, so that neither the request, the response nor the
 // work between them concerns a partition without news (docs/decisions/0037-commits-leave-the-path-of-a-message.md).
 //
-// It is only a cache of what the member knows, and lives on the Catalogue's loop, for one generation and one term. So
-// its offsets need no history.
+// It is only a cache of what the member knows, and lives on the Catalogue's loop, until a rebalance and for one term.
+// So its offsets need no history.
 type pollSeries struct {
 	all        *allSeries
 	key        seriesKey
-	member     broker.Assignment // as of its last poll
-	partitions []broker.Watched[seriesPartition]
+	member     broker.Assignment // that partitions are of
+	partitions []*broker.Watched[seriesPartition]
 	watch      broker.Watch[seriesPartition]
 	catalogue  broker.Subscription // for the next generation
 	memory     *budget.Holding
+
+	began         uint64        // in this generation
+	followsTopics bool          // it outlasts the generations in which topics only come, go or grow
+	removed       []seriesPlace // since the page that after names
 
 	after   string      // the token of the page that partitions are after; empty before the second poll
 	latest  *seriesPage // which the member may or may not have got; may be nil
@@ -43,17 +47,25 @@ type pollSeries struct {
 // seriesKey has the keys of membership and member.
 type seriesKey struct{ group, member string }
 
+type seriesPlace struct {
+	topic  string
+	stream record.Stream
+}
+
 type seriesPartition struct {
-	position        // only its names, slot and from
-	emptyTo  uint64 // no message for the member is below this, which the group's offset or a gap may put beyond from
+	seriesPlace
+	from    uint64 // the member has read up to here
+	emptyTo uint64 // no message for the member is below this, which the group's offset or a gap may put beyond from
+	added   bool   // every page lists it, until the member has got one of them
 }
 
 // seriesPage is where a page ends. Another goroutine fills in list, and then sets sent.
 type seriesPage struct {
-	series *pollSeries
-	token  string
-	list   []position
-	sent   atomic.Bool
+	series  *pollSeries
+	token   string
+	list    []position
+	removed []seriesPlace
+	sent    atomic.Bool
 }
 
 // allSeries are those of one loop.
@@ -84,30 +96,39 @@ func (all *allSeries) begin(token string, mine broker.Assignment, list []positio
 		return nil
 	}
 	s := &pollSeries{
-		all: all, key: key, member: mine, memory: memory, usedAt: l.net.Now(),
-		idleMax: int64(mine.Member.SessionMs) * 1e6, partitions: make([]broker.Watched[seriesPartition], len(list)),
+		all: all, key: key, member: mine, memory: memory, began: mine.Group.Generation(), usedAt: l.net.Now(),
+		idleMax:    int64(mine.Member.SessionMs) * 1e6,
+		partitions: make([]*broker.Watched[seriesPartition], 0, len(list)),
 	}
 	s.watch = broker.Watch[seriesPartition]{Loop: l.broker, Notify: s.notify}
 	for i := range list {
 		p := &list[i]
-		p.slot = int32(i)
-		s.partitions[i].Value.position = position{topic: p.topic, stream: p.stream, slot: p.slot, from: p.from}
-		s.watch.Add(&s.partitions[i], p.stream)
+		p.inSeries = s.add(seriesPartition{seriesPlace: seriesPlace{p.topic, p.stream}, from: p.from})
 	}
 	s.catalogue.Group = mine.Group.Name()
-	l.broker.Subscribe(&s.catalogue, broker.Catalogue, s.endIfOutdated)
+	l.broker.Subscribe(&s.catalogue, broker.Catalogue, s.follow)
 	all.byMember[key] = s
 	l.counters.Series.Add(1)
 	s.check(s.usedAt)
 	return s
 }
 
+func (s *pollSeries) add(p seriesPartition) *seriesPartition {
+	w := &broker.Watched[seriesPartition]{Value: p}
+	s.partitions = append(s.partitions, w)
+	s.watch.Add(w, p.stream)
+	return &w.Value
+}
+
 // resume returns a member's series, moved to the end of the page with that token. The token before the latest is valid
 // too, because a response may have been lost.
 func (all *allSeries) resume(mine broker.Assignment, known uint64, token []byte) (*pollSeries, error) {
 	s := all.byMember[seriesKeyOf(mine)]
+	if s != nil {
+		s.follow() // Its subscription may be a few turns late.
+	}
 	switch {
-	case s == nil || s.member.Group.Generation() != known || mine.Group.Generation() != known:
+	case s == nil || s.ended || known < s.began:
 		return nil, problem.PageUnknown
 	case s.latest != nil && s.latest.token == string(token) && s.latest.sent.Load():
 		s.advance()
@@ -132,9 +153,9 @@ func (s *pollSeries) group() *engine.Membership {
 func (s *pollSeries) advance() {
 	for i := range s.latest.list {
 		p := &s.latest.list[i]
-		at := &s.partitions[p.slot].Value
-		at.from = max(at.from, p.next)
+		p.inSeries.from, p.inSeries.added = max(p.inSeries.from, p.next), false
 	}
+	s.removed = s.removed[len(s.latest.removed):]
 	s.after, s.latest = s.latest.token, nil
 }
 
@@ -172,16 +193,16 @@ func (s *pollSeries) news(waits bool) (list []position) {
 	list, s.spare = s.spare, nil
 	scans := !waits || (len(s.partitions) <= seriesScannedMax && s.all.loop.broker.NotifyingSeveral())
 	for i := 0; scans && i < len(s.partitions); i++ {
-		if p := &s.partitions[i]; reachesBeyond(e, p.Value.stream, p.Value.from) {
+		if p := s.partitions[i]; reachesBeyond(e, p.Value.stream, p.Value.from) {
 			s.watch.List(p)
 		}
 	}
 	s.watch.Sift(func(p *seriesPartition) bool {
-		grown := reachesBeyond(e, p.stream, p.from)
-		if grown {
-			list = append(list, p.position)
+		isNews := p.added || reachesBeyond(e, p.stream, p.from)
+		if isNews {
+			list = append(list, position{topic: p.topic, stream: p.stream, from: p.from, added: p.added, inSeries: p})
 		}
-		return grown
+		return isNews
 	})
 	return list
 }
@@ -189,7 +210,7 @@ func (s *pollSeries) news(waits bool) (list []position) {
 // noteEmpty keeps partitions that have grown, but have nothing for the member, from ending its wait.
 func (s *pollSeries) noteEmpty(list []position) {
 	for i := range list {
-		s.partitions[list[i].slot].Value.emptyTo = list[i].first
+		list[i].inSeries.emptyTo = list[i].first
 	}
 }
 
@@ -227,14 +248,47 @@ func reachesBeyond(e *engine.Engine, s record.Stream, offset uint64) bool {
 // nextPage notes the page that is about to be made of list.
 func (s *pollSeries) nextPage(list []position) *seriesPage {
 	s.all.tokens++
-	s.latest = &seriesPage{series: s, token: strconv.FormatUint(s.all.tokens, 16), list: list}
+	s.latest = &seriesPage{series: s, token: strconv.FormatUint(s.all.tokens, 16), list: list, removed: s.removed}
 	return s.latest
 }
 
-func (s *pollSeries) endIfOutdated() {
-	if m := s.group(); m == nil || m.Generation() != s.member.Group.Generation() {
+// follow takes the series to its group's present generation, or ends it.
+func (s *pollSeries) follow() {
+	switch m := s.group(); {
+	case m == s.member.Group:
+	case m == nil || !s.followsTopics || m.Rebalanced() > s.began || !s.takeChanges(m):
 		s.end()
 	}
+}
+
+// takeChanges adds and removes the partitions in which m differs. It returns false if there is no memory for that.
+func (s *pollSeries) takeChanges(m *engine.Membership) bool {
+	var added []seriesPlace
+	deleted := map[uint32]bool{}
+	m.ChangesSince(s.member.Group, s.member.Index, func(topic string, stream record.Stream, gained bool) {
+		if gained {
+			added = append(added, seriesPlace{topic, stream})
+		} else {
+			deleted[stream.Topic], s.removed = true, append(s.removed, seriesPlace{topic, stream})
+		}
+	})
+	s.member.Group, s.member.Member = m, &m.Members()[s.member.Index]
+	if len(deleted) > 0 {
+		s.partitions = slices.DeleteFunc(s.partitions, func(w *broker.Watched[seriesPartition]) bool {
+			if deleted[w.Value.stream.Topic] {
+				s.watch.Remove(w)
+			}
+			return deleted[w.Value.stream.Topic]
+		})
+	}
+	if !s.memory.Resize((1 + len(s.partitions) + len(added)) * seriesPartitionBytes) {
+		return false
+	}
+	for _, place := range added {
+		p := s.add(seriesPartition{seriesPlace: place, added: true})
+		s.all.loop.net.Post(func() { s.notify(p) }) // It may have messages, and another request may be running.
+	}
+	return true
 }
 
 // check ends a series that is not used.
@@ -259,7 +313,7 @@ func (s *pollSeries) end() {
 	for _, lp := range s.waiting {
 		all.loop.net.Post(func() { lp.wake(false) })
 	}
-	for i := range s.partitions {
-		s.watch.Remove(&s.partitions[i])
+	for _, w := range s.partitions {
+		s.watch.Remove(w)
 	}
 }

@@ -44,7 +44,8 @@ func (a Assignment) keys() (group, member []byte) { return []byte(a.Group.Key())
 // find returns the member that a token means by an id. A token speaks only for a member all of whose topics it reaches.
 //
 // It is the one that has joined as the token's Tenant, without a prefix, or as one that no token is any more. It
-// is never another tenant's, or a worker that has expired would go on as that member and be fed by that tenant.
+// is never another tenant's, or a worker that has expired would go on as that member and be fed by that tenant. One
+// that the token holds is found even if the token has another Tenant by now.
 func (ms *Members) find(r *Request, group, id string) Assignment {
 	r = r.As(auth.Read).InGroup([]byte(group)) // an atomic request may come with any role
 	for _, prefix := range [...]string{r.Tenant(), ""} {
@@ -57,6 +58,9 @@ func (ms *Members) find(r *Request, group, id string) Assignment {
 	}
 	others := sync.OnceValue(func() map[string]bool { return r.tokenKeys(id) })
 	return ms.search(group, id, func(a Assignment) bool {
+		if a.Member.Pattern != nil {
+			return r.holds(a.Member) && r.CanSpeakFor(a.Member)
+		}
 		topics := a.Member.Topics
 		return len(topics) > 0 && r.CanAccessAll(topics) && !others()[a.Member.ID] && !r.someSubjectCanAccess(topics)
 	})
@@ -88,9 +92,13 @@ func (c *Call) Join(group string, m engine.Member) (a Assignment, err error) {
 	c.broker.UseGroup([]byte(group))
 	err = c.write(Catalogue, func(l *Loop) (_ command, err error) {
 		var key string
-		if key, m.ID, err = l.members.chooseMembership(&c.Request, group, id, m.Reads()); err != nil {
+		was := l.members.findOr(&c.Request, group, id, func(a Assignment) bool {
+			return m.Pattern != nil && c.holds(a.Member) && a.Member.Pattern.Glob == m.Pattern.Glob
+		})
+		if key, m.ID, err = l.members.chooseMembership(&c.Request, group, id, m.Reads(), was); err != nil {
 			return command{}, err
 		}
+		m.Principal = c.principalFor(m.Pattern, was)
 		if !isChosen { // no two tenants can have this id, so its key needs no prefix
 			m.ID = id
 		}
@@ -124,7 +132,11 @@ func (ms *Members) noteJoin(r *Request, group, id string) Assignment {
 // chooseMembership returns the keys of membership and member for a join. A partition must not get two owners, so the
 // member goes where its topics are read already, and memberships that it links are merged first. Otherwise it goes to
 // the membership of its token's prefix, and so shares neither generations nor limits with other tenants.
-func (ms *Members) chooseMembership(r *Request, group, id string, reads engine.TopicSet) (key, member string, _ error) {
+//
+// was is the member that joins again, if there is one.
+func (ms *Members) chooseMembership(
+	r *Request, group, id string, reads engine.TopicSet, was Assignment,
+) (key, member string, _ error) {
 	l, all := ms.loop, ms.loop.shard.Memberships()
 	if l.broker.usedByKafka(group, true, reads.HasAny) {
 		return "", "", errClaimed
@@ -135,10 +147,10 @@ func (ms *Members) chooseMembership(r *Request, group, id string, reads engine.T
 		prefix = ""
 	}
 	key, member = engine.KeyOf(group, prefix), engine.KeyOf(id, prefix)
-	if a := ms.find(r, group, id); a.Member != nil {
-		member = a.Member.ID
-		if !slices.Contains(linked, a.Group) {
-			linked = append(linked, a.Group)
+	if was.Member != nil {
+		member = was.Member.ID
+		if !slices.Contains(linked, was.Group) {
+			linked = append(linked, was.Group)
 		}
 	} else if slices.ContainsFunc(all.Of(group), func(m *engine.Membership) bool { return m.Has(member) }) {
 		return "", "", problem.Forbidden.With("the token has no access to some topics of member %q", id)
@@ -167,7 +179,7 @@ func newMemberID() string {
 // Leave makes sure that a member is out of its group. An operator may remove a tenant's.
 func (c *Call) Leave(group, member string) error {
 	return c.write(Catalogue, func(l *Loop) (command, error) {
-		reached := func(a Assignment) bool { return c.CanSpeakFor(a.Member) }
+		reached := func(a Assignment) bool { return c.CanSpeakFor(a.Member) || c.holds(a.Member) }
 		a := l.members.findOr(&c.Request, group, member, reached)
 		if a.Member == nil {
 			return command{}, nil

@@ -221,6 +221,21 @@ func (r *Request) CanSpeakFor(m *engine.Member) bool {
 	return allowsPattern(r.grants(), r.role|auth.Any, m.Pattern)
 }
 
+// principal is what a member with a pattern keeps of the token that joins it. It may be empty.
+func (r *Request) principal() string { return r.Scope.Principal() }
+
+// holds reports whether a member follows this token's rights. A subject may have JWTs of two tenants at once, so one
+// that shares neither its Tenant nor a topic with the member has a member of its own.
+func (r *Request) holds(m *engine.Member) bool {
+	if m.Principal == "" || !r.Scope.IsPrincipal(m.Principal) {
+		return false
+	}
+	return m.ID == engine.KeyOf(m.Name(), r.Tenant()) || slices.ContainsFunc(m.Pattern.Within, func(names string) bool {
+		prefix, _ := engine.CutGlob(names)
+		return r.CanAccessSome(prefix)
+	})
+}
+
 // allowsPattern reports whether grants give every role of a set for all names that a pattern could match.
 func allowsPattern(gs auth.Grants, role auth.Role, p *engine.Pattern) bool {
 	return !slices.ContainsFunc(p.Within, func(names string) bool {

@@ -207,8 +207,8 @@ func (m *member) beginFeed(ctx context.Context) error {
 	}
 	m.membership.forgetChanges()
 	m.feed.begin(ctx, first, func(p *page) (Request, bool) {
-		inSeries := p.Token != "" && p.Generation == generation && len(p.Revoked) == 0
-		return m.poll(generation, p.Token, aheadWait), inSeries && (p.Truncated || aheadWait > 0)
+		inSeries := p.Token != "" && (p.Generation == generation || m.Pattern != "") && len(p.Revoked) == 0
+		return m.poll(p.Generation, p.Token, aheadWait), inSeries && (p.Truncated || aheadWait > 0)
 	})
 	return nil
 }
@@ -248,10 +248,11 @@ func (m *member) handlePage(ctx context.Context, p *page) error {
 	if err := p.findRuns(); err != nil {
 		return fmt.Errorf("decode a page of group %s: %w", m.Name, err)
 	}
+	m.forgetRecreated(ctx, p)
 	if err := m.resets.reportPage(ctx, p, m.progress); err != nil {
 		return err
 	}
-	if err := m.enterGeneration(ctx, p.Generation); err != nil {
+	if err := m.enterGeneration(ctx, p); err != nil {
 		return err
 	}
 	if len(p.Revoked) > 0 { // The next poll has these messages too, and the new owner need not wait for them.
@@ -281,16 +282,37 @@ func (m *member) handlePage(ctx context.Context, p *page) error {
 	return nil
 }
 
+// forgetRecreated drops the progress in deleted topics whose names p adds again, and gives up a commit that may have
+// some of it.
+func (m *member) forgetRecreated(ctx context.Context, p *page) {
+	var again map[topicPartition]bool
+	for _, end := range p.Partitions {
+		if end.Added && m.resets.knows(end.topicPartition) {
+			if again == nil {
+				again = map[topicPartition]bool{}
+			}
+			again[end.topicPartition] = true
+		}
+	}
+	if again != nil {
+		m.progress.forget(func(at *partitionProgress) bool { return again[at.topicPartition] })
+		_ = m.committer.commit(ctx, nil) // Without offsets it neither waits nor fails.
+	}
+}
+
 // enterGeneration forgets the partitions that are all committed, because each may now be another of the same name.
-func (m *member) enterGeneration(ctx context.Context, generation uint64) error {
-	if generation == m.generation.Load() {
+// Within a series, topics have only come or gone, and that needs no commit.
+func (m *member) enterGeneration(ctx context.Context, p *page) error {
+	if p.Generation == m.generation.Load() {
 		return nil
 	}
-	if err := m.flush(ctx); err != nil {
-		return err
+	if !p.continues {
+		if err := m.flush(ctx); err != nil {
+			return err
+		}
+		clear(m.hasOffset)
 	}
-	m.generation.Store(generation)
-	clear(m.hasOffset)
+	m.generation.Store(p.Generation)
 	m.progress.forget(func(at *partitionProgress) bool {
 		holds := at.read.offset > at.committed
 		name := cmp.Or(m.Pattern, at.Topic)

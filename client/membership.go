@@ -38,6 +38,7 @@ func newMembership(c *Client, g *Group, wake signal) *membership {
 		m.header.Set(topicHeader, url.PathEscape(g.Topics[0]))
 	} else if g.Pattern != "" {
 		m.header.Set(topicHeader, url.PathEscape(g.Pattern))
+		m.header.Set("Ayder-Assignment", "changes") // A topic that comes or goes then ends no series.
 	}
 	return m
 }
@@ -51,16 +52,17 @@ func (m *membership) address(q Request, call string) Request {
 
 func groupPath(name string) string { return "/broker/groups/" + url.PathEscape(name) }
 
-// post makes a call whose response may have a generation.
+// post makes a call whose response may have a generation. Of a heartbeat, that is the last in which partitions may have
+// moved, if the server tells.
 func (m *membership) post(ctx context.Context, call string, body object) (generation uint64, _ error) {
-	var now struct{ Generation uint64 }
+	var now struct{ Generation, Rebalanced uint64 }
 	sentAt := time.Now()
 	body["member"] = m.id
 	err := m.client.post(ctx, m.address(Request{}, call), body, &now)
 	if err == nil {
 		m.renewedAt.Store(&sentAt)
 	}
-	return now.Generation, err
+	return cmp.Or(now.Rebalanced, now.Generation), err
 }
 
 func (m *membership) join(ctx context.Context) (generation uint64, err error) {
@@ -131,7 +133,7 @@ func (m *membership) confirm(ctx context.Context) error {
 	return m.heartbeat(ctx)
 }
 
-// changedSince reports whether a heartbeat has shown a later generation, or the end of the session.
+// changedSince reports whether a heartbeat has shown a later rebalance, or the end of the session.
 func (m *membership) changedSince(generation uint64) bool { return m.generation.Load() > generation }
 
 // forgetChanges is for a member that is about to poll, and learns of them that way.

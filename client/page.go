@@ -55,6 +55,7 @@ type partitionEnd struct {
 	Committed uint64 `json:"committed_offset"` // only a lower bound, because --commit-is last takes 1 off
 	History   string
 	Count     uint32 // only in a binary page
+	Added     bool   // to a series that is under way
 }
 
 // messageRun is the consecutive messages of one partition in a poll's page.

@@ -39,6 +39,14 @@ func (r *resets) update(p topicPartition, change func(*resetState)) resetState {
 	return s
 }
 
+// knows reports whether a page has had a partition of that name.
+func (r *resets) knows(p topicPartition) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_, known := r.partitions[p]
+	return known
+}
+
 func (r *resets) noteJoin() { r.joins++ }
 
 func (r *resets) noteCommit(p topicPartition, at historyOffset) {
@@ -113,15 +121,23 @@ func (r *resets) checkBeginning(ctx context.Context, p topicPartition, first uin
 // reportPage reports the resets that a member's page names or shows. Where the page begins below what the member
 // has read or committed, that is forgotten.
 func (r *resets) reportPage(ctx context.Context, p *page, of *progress) error {
-	if !p.continues { // A series only goes forward.
+	begins := func(end partitionEnd) bool { return !p.continues || end.Added } // A series only goes forward.
+	if slices.ContainsFunc(p.Partitions, begins) {
 		firsts := map[topicPartition]uint64{}
 		for _, end := range p.Partitions {
-			firsts[end.topicPartition] = end.Next
+			if begins(end) {
+				firsts[end.topicPartition] = end.Next
+			}
 		}
 		for _, run := range slices.Backward(p.runs) {
-			firsts[run.topicPartition] = run.first
+			if _, listed := firsts[run.topicPartition]; listed {
+				firsts[run.topicPartition] = run.first
+			}
 		}
 		for _, end := range p.Partitions {
+			if !begins(end) {
+				continue
+			}
 			if err := r.checkBeginning(ctx, end.topicPartition, firsts[end.topicPartition]); err != nil {
 				return err
 			}

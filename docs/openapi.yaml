@@ -2205,6 +2205,7 @@ paths:
       x-role: read
       parameters:
         - $ref: '#/components/parameters/group'
+        - $ref: '#/components/parameters/assignment_header'
       requestBody:
         required: true
         content:
@@ -2259,6 +2260,7 @@ paths:
         - $ref: '#/components/parameters/member'
         - $ref: '#/components/parameters/poll_generation'
         - $ref: '#/components/parameters/after_page'
+        - $ref: '#/components/parameters/assignment_header'
         - $ref: '#/components/parameters/poll_limit'
         - $ref: '#/components/parameters/max_bytes'
         - $ref: '#/components/parameters/encoding'
@@ -2289,6 +2291,7 @@ paths:
         - $ref: '#/components/parameters/member'
         - $ref: '#/components/parameters/poll_generation'
         - $ref: '#/components/parameters/after_page'
+        - $ref: '#/components/parameters/assignment_header'
         - $ref: '#/components/parameters/poll_limit'
         - $ref: '#/components/parameters/max_bytes'
         - $ref: '#/components/parameters/encoding'
@@ -3661,6 +3664,13 @@ components:
         Like `compress`, but only for pages, and never refused. It is a list with commas, of which the server takes the first that it
         knows: `gzip`, `zstd`, or `snappy` for one Snappy block.
       schema: {type: string}
+    assignment_header:
+      name: Ayder-Assignment
+      in: header
+      description: |
+        With `changes`, a member with a pattern is told only how its partitions change. A series that begins with it outlasts new
+        and deleted topics, and a heartbeat has `rebalanced` instead of `assigned` and `revoked`. Any other value is ignored.
+      schema: {type: string}
     after_page:
       name: after
       in: query
@@ -4499,7 +4509,8 @@ components:
     Place: {type: object, required: [topic, partition], properties: {topic: {type: string}, partition: {type: integer, format: int64}}}
     Assignment:
       type: object
-      required: [ok, group, member, session_ms, heartbeat_ms, generation, assigned, revoked]
+      required: [ok, group, member, session_ms, heartbeat_ms, generation]
+      description: 'It has `assigned` and `revoked`, unless a heartbeat has sent `Ayder-Assignment: changes`.'
       properties:
         ok: {type: boolean, x-const: true}
         group: {type: string}
@@ -4507,13 +4518,14 @@ components:
         session_ms: {type: integer, format: int64}
         heartbeat_ms: {type: integer, format: int64, description: call again within this time; it is short while partitions move}
         generation: {type: integer, format: int64, description: log index of the group's last change}
+        rebalanced: {type: integer, format: int64, description: 'since this generation, topics have only come, gone or grown'}
         assigned: {type: array, items: {$ref: '#/components/schemas/Place'}, description: the partitions that the member owns}
         revoked: {type: array, items: {$ref: '#/components/schemas/Place'}, description: the partitions that it must stop handling before it acknowledges this generation}
         warning: {type: string, description: 'in the response to a join, if its pattern matches no topic yet'}
     Polled:
       type: object
       required: [messages, count, partitions, truncated, heartbeat_ms, generation]
-      description: A page that continues a series lists only the `partitions` whose `next_offset` has moved. All other pages list each of the member's, and have `assigned` and `revoked`.
+      description: A page that continues a series lists only the `partitions` whose `next_offset` has moved, or that are `added`. All other pages list each of the member's, and have `assigned` and `revoked`.
       properties:
         page: {type: string, description: 'send it as `after`. It is there if the poll had `after`, unless the server has no memory for another series'}
         messages:
@@ -4530,6 +4542,7 @@ components:
             properties:
               topic: {type: string}
               partition: {type: integer, format: int64}
+              added: {type: boolean, description: the member has got it since the last page of its series}
               next_offset: {type: integer, format: int64, description: commit this when the messages are handled}
               committed_offset: {type: [integer, 'null'], format: int64}
               history: {$ref: '#/components/schemas/History'}
@@ -4539,6 +4552,7 @@ components:
         generation: {type: integer, format: int64}
         assigned: {type: array, items: {$ref: '#/components/schemas/Place'}}
         revoked: {type: array, items: {$ref: '#/components/schemas/Place'}}
+        removed: {type: array, items: {$ref: '#/components/schemas/Place'}, description: 'deleted since the last page of the series. One that is also `added` belongs to a new topic of that name'}
     BinaryPage:
       type: string
       contentMediaType: application/vnd.ayder.page

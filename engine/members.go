@@ -55,6 +55,7 @@ const (
 	membersMerge       uint8 = 5 // another membership of the group, whose key stands in members, becomes part of it
 	membersJoinPattern uint8 = 6 // one member with a pattern
 	membersMatched     uint8 = 7 // membersTopics for a group with patterns, to which the topics may be new
+	membersJoinHeld    uint8 = 8 // membersJoinPattern with a principal
 )
 
 // membersCommand is a command about a group's members.
@@ -66,6 +67,7 @@ type membersCommand struct {
 	members      []string // sorted
 	topics       []topicSize
 	pattern      *Pattern // join
+	principal    string   // join
 }
 
 // topicSize is what the catalogue said of a topic when a command was made.
@@ -104,15 +106,17 @@ func (g *Memberships) Join(open Opener, group []byte, m Member) (Change, error) 
 	if old != nil {
 		_, have := old.Member([]byte(m.ID))
 		if have != nil && have.SessionMs == m.SessionMs && slices.Equal(have.Topics, m.Topics) &&
-			have.Pattern.Equal(m.Pattern) {
+			have.Pattern.Equal(m.Pattern) && have.Principal == m.Principal {
 			return Change{}, nil
 		}
 	}
 	c := membersCommand{
 		kind: membersJoin, group: string(group), sessionMs: m.SessionMs, members: []string{m.ID},
-		topics: g.sizes(m.Topics), pattern: m.Pattern,
+		topics: g.sizes(m.Topics), pattern: m.Pattern, principal: m.Principal,
 	}
-	if m.Pattern != nil {
+	if m.Principal != "" {
+		c.kind = membersJoinHeld
+	} else if m.Pattern != nil {
 		c.kind = membersJoinPattern
 	}
 	if err := g.admit(old, &c); err != nil {
@@ -157,7 +161,8 @@ func (g *Memberships) admit(old *Membership, c *membersCommand) error {
 	if err := next.checkSubscriptions(); err != nil {
 		return err
 	}
-	if old.gains(c.pattern) { // A group that has outgrown its limits can still replace its members.
+	// A group that has outgrown its limits can still replace its members, and they can follow their rights.
+	if old.gains(c.pattern) && !old.changesRights(c) {
 		more, err := g.admitMatches(next)
 		if err != nil {
 			return err
@@ -325,7 +330,7 @@ func (m *Member) validate(group []byte) error {
 		return errGroupName
 	case !ValidName(m.Name()):
 		return errMemberName
-	case m.Pattern != nil && !m.Pattern.valid():
+	case m.Pattern != nil && !m.Pattern.valid(), m.Principal != "" && (m.Pattern == nil || !ValidName(m.Principal)):
 		return errPattern
 	case (len(m.Topics) == 0) == (m.Pattern == nil) || len(m.Topics) > GroupTopicsMax:
 		return errMemberTopics
@@ -368,7 +373,11 @@ func (c *membersCommand) appendTo(dst []byte) []byte {
 		dst = le.AppendUint32(dst, t.partitions)
 		dst = append(append(dst, byte(len(t.name))), t.name...)
 	}
-	return c.pattern.appendTo(dst)
+	dst = c.pattern.appendTo(dst)
+	if c.kind == membersJoinHeld {
+		dst = appendPrefixed(dst, c.principal)
+	}
+	return dst
 }
 
 // readMembers decodes all of b and checks that there may be such a command.
@@ -392,8 +401,11 @@ func readMembers(b []byte) (c membersCommand, err error) {
 		t.name = string(d.Bytes(uint64(d.Uint8())))
 		c.topics = append(c.topics, t)
 	}
-	if c.kind == membersJoinPattern {
+	if c.kind == membersJoinPattern || c.kind == membersJoinHeld {
 		c.pattern = readPattern(&d)
+	}
+	if c.kind == membersJoinHeld {
+		c.principal = string(d.Prefixed())
 	}
 	if !d.Done() || zero != 0 {
 		return c, fmt.Errorf("command about members of %d bytes: %w", len(b), record.ErrMalformed)
@@ -424,8 +436,9 @@ func (c *membersCommand) validate() error {
 	case membersJoin:
 		ok = len(c.members) == 1 && len(c.topics) > 0 && len(c.topics) <= GroupTopicsMax &&
 			c.sessionMs >= SessionMsMin && c.sessionMs <= SessionMsMax
-	case membersJoinPattern:
+	case membersJoinPattern, membersJoinHeld:
 		ok = len(c.members) == 1 && len(c.topics) == 0 && c.pattern.valid() &&
+			(c.kind == membersJoinPattern || ValidName(c.principal)) &&
 			c.sessionMs >= SessionMsMin && c.sessionMs <= SessionMsMax
 	case membersLeave:
 		ok = len(c.members) > 0 && len(c.topics) == 0

@@ -34,7 +34,10 @@ func (e *Engine) applyMembers(sec section) error {
 	if old != nil {
 		next = old.clone()
 	}
-	next.generation = sec.index
+	next.generation, next.rebalanced = sec.index, 0
+	if c.kind == membersMatched && old != nil {
+		next.rebalanced = old.Rebalanced()
+	}
 	if c.kind == membersMerge {
 		err = g.merge(next, c.members[0])
 	} else {
@@ -97,7 +100,7 @@ func (m *Membership) absorb(other *Membership) error {
 // apply changes members and topics; who handles what is another matter.
 func (m *Membership) apply(c *membersCommand) error {
 	switch c.kind {
-	case membersJoin, membersJoinPattern:
+	case membersJoin, membersJoinPattern, membersJoinHeld:
 		if err := m.join(c); err != nil {
 			return err
 		}
@@ -141,12 +144,15 @@ func (m *Membership) prune() {
 }
 
 func (m *Membership) join(c *membersCommand) error {
-	member := Member{ID: c.members[0], SessionMs: c.sessionMs, Pattern: c.pattern}
+	member := Member{ID: c.members[0], SessionMs: c.sessionMs, Pattern: c.pattern, Principal: c.principal}
 	for _, t := range c.topics {
 		member.Topics = append(member.Topics, t.name)
 	}
 	m.addTopics(c.topics)
 	if i, have := m.Member([]byte(member.ID)); have != nil {
+		if m.changesRights(c) {
+			m.releaseUnmatched(int32(i), c.pattern)
+		}
 		m.members[i] = member
 		return nil
 	}

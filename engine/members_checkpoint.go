@@ -14,6 +14,8 @@ const (
 	shareBytes            = 20 // as encoded
 	groupBytesMin         = 13 + 1 + memberBytesMin
 	memberBytesMin        = 7 + 1
+
+	withPatterns, withPrincipals uint8 = 1, 2 // the byte behind the groups
 )
 
 // captureMembers captures the coordinated groups, if there ever was one.
@@ -21,6 +23,7 @@ const (
 // A Membership never changes, so capturing them all just copies a list of pointers.
 //
 //	extension 2  as_of u64 | groups u32 | groups × group, sorted by name | 1 u8, only if PatternsInUse
+//	             or, if a member has a principal: 2 u8 | the principal of each member of each group
 //	group        generation u64 | size u8 | members u16 | topics u16 | name | members × member | topics × topic
 //	member       session_ms u32 | size u8 | topics u16 | id | topics × ( number u16 of the group's topics ) |
 //	             without topics: pattern
@@ -41,11 +44,43 @@ func captureMembers(c *Capture) encoder {
 		for _, m := range list {
 			dst = m.appendTo(dst)
 		}
+		if slices.ContainsFunc(list, (*Membership).hasPrincipals) {
+			return appendPrincipals(append(dst, withPrincipals), list)
+		}
 		if hadPatterns {
-			dst = append(dst, 1)
+			dst = append(dst, withPatterns)
 		}
 		return dst
 	}
+}
+
+func (m *Membership) hasPrincipals() bool {
+	return slices.ContainsFunc(m.members, func(a Member) bool { return a.Principal != "" })
+}
+
+func appendPrincipals(dst []byte, list []*Membership) []byte {
+	for _, m := range list {
+		for i := range m.members {
+			dst = appendPrefixed(dst, m.members[i].Principal)
+		}
+	}
+	return dst
+}
+
+// restorePrincipals relies on the list being in the checkpoint's order still.
+func (g *Memberships) restorePrincipals(d *codec.Reader) error {
+	for _, m := range g.list {
+		for i := range m.members {
+			m.members[i].Principal = string(d.Prefixed())
+			if err := m.members[i].validate([]byte(m.name)); err != nil {
+				return err
+			}
+		}
+	}
+	if d.Failed() || !slices.ContainsFunc(g.list, (*Membership).hasPrincipals) {
+		return errShort
+	}
+	return nil
 }
 
 func (m *Membership) appendTo(dst []byte) []byte {
@@ -113,13 +148,17 @@ func restoreMembers(e *Engine, d *codec.Reader) error {
 		before = m.name
 		g.put(m)
 	}
-	if d.Len() > 0 {
-		if d.Uint8() != 1 {
-			return errPattern
-		}
-		g.hadPatterns.Store(true)
+	if d.Len() == 0 {
+		return nil
 	}
-	return nil
+	g.hadPatterns.Store(true)
+	switch d.Uint8() {
+	case withPatterns:
+		return nil
+	case withPrincipals:
+		return g.restorePrincipals(d)
+	}
+	return errPattern
 }
 
 func restoreMembership(d *codec.Reader, asOf uint64) (*Membership, error) {

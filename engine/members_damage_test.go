@@ -14,7 +14,7 @@ import (
 func one(edit func(m *Membership)) []byte {
 	m := &Membership{
 		name: "g", generation: 7,
-		members: []Member{{"a", 1000, []string{"t", "u"}, nil}, {"b", 1000, []string{"t"}, nil}},
+		members: []Member{{"a", 1000, []string{"t", "u"}, nil, ""}, {"b", 1000, []string{"t"}, nil, ""}},
 		topics: []sharedTopic{
 			{"t", 1, []share{{0, 0, 5, 0}, {0, 1, 5, 7}}},
 			{"u", 0, nil},

@@ -38,6 +38,24 @@ func (m *Membership) gains(p *Pattern) bool {
 	return p != nil && !slices.ContainsFunc(m.patterns(), p.Equal)
 }
 
+// changesRights reports whether c joins a member again with the principal and the glob that it has.
+func (m *Membership) changesRights(c *membersCommand) bool {
+	_, have := m.Member([]byte(c.members[0]))
+	return have != nil && c.principal != "" && have.Principal == c.principal && have.Pattern.Glob == c.pattern.Glob
+}
+
+// releaseUnmatched takes from a member the topics that its token has lost. There is no hand-over, since it can commit
+// nothing there, and must not be told their names.
+func (m *Membership) releaseUnmatched(member int32, p *Pattern) {
+	for _, t := range m.topics {
+		for i := range t.shares {
+			if s := &t.shares[i]; s.owner == member && !p.Matches(t.name) {
+				*s = share{owner: nobody, target: s.target}
+			}
+		}
+	}
+}
+
 // Matching returns the names of the group's topics that exist and match, sorted.
 func (m *Membership) Matching(p *Pattern) (names []string) {
 	for i := range m.topics {

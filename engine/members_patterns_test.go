@@ -46,6 +46,24 @@ func (w *world) match() *Membership {
 	}
 }
 
+func TestAPrincipalSurvivesAReplayAndACheckpoint(t *testing.T) {
+	w := newWorld(t, Config{Shards: 1})
+	w.join("first", "listing", "t")
+	testkit.Must(t, w.joinPattern("a", "o.*", "o.*"))
+	m := Member{ID: "b", SessionMs: 5000, Pattern: &Pattern{"o.*", []string{"o.*"}}, Principal: "h"}
+	before := w.checkpoint()
+	_, err := w.memberships().Join(w.opener(), []byte("g"), m)
+	testkit.Must(t, err)
+	w.commit()
+	for _, e := range []*Engine{
+		w.recovered(Config{Shards: 1}, before, 0), w.recovered(Config{Shards: 1}, w.checkpoint(), 0),
+	} {
+		if got := e.memberships.Get([]byte("g")).members; got[0].Principal != "" || got[1].Principal != "h" {
+			t.Errorf("%+v", got)
+		}
+	}
+}
+
 func TestMembersWithPatternsGetOnlyWhatTheirRightsReach(t *testing.T) {
 	w := newWorld(t, Config{Shards: 1})
 	for _, name := range []string{"o.eu.1", "o.eu.1.q.dead", "o.us.1", "o.us.2", "other"} {

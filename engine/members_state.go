@@ -15,6 +15,7 @@ type Member struct {
 	SessionMs uint32   // how long it may stay silent
 	Topics    []string // that it handles, sorted, each once
 	Pattern   *Pattern // instead of Topics
+	Principal string   // stands for the token whose rights Pattern follows; may be empty
 }
 
 // Reads returns the names that it subscribes to.
@@ -48,6 +49,8 @@ type Membership struct {
 	// These follow from topics, so that no poll or commit has to go through them all. See index.
 	byID   map[uint32]int32
 	moving bool
+
+	rebalanced uint64 // see Rebalanced; 0: the generation. No checkpoint has it.
 }
 
 // sharedTopic is a topic that a group handles, as of the last command that spoke of it.
@@ -198,6 +201,10 @@ func (m *Membership) Key() string { return m.name }
 // Generation is the index of the frame that made it what it is.
 func (m *Membership) Generation() uint64 { return m.generation }
 
+// Rebalanced is a generation since which topics have only come, gone or grown, and no partition has moved. A node that
+// has started from a checkpoint may name a later one than the others.
+func (m *Membership) Rebalanced() uint64 { return cmp.Or(m.rebalanced, m.generation) }
+
 // Members are in the order of their IDs; the caller must not change them.
 func (m *Membership) Members() []Member { return m.members }
 
@@ -273,6 +280,30 @@ func (m *Membership) Assigned(i int, visit func(topic string, s record.Stream, k
 			if s.owner == int32(i) {
 				visit(topic.name, record.Stream{Topic: topic.id, Partition: uint32(n)}, s.moved == 0)
 			}
+		}
+	}
+}
+
+// ChangesSince visits the partitions that member i has lost or gained since old, which is no older than Rebalanced.
+func (m *Membership) ChangesSince(old *Membership, i int, visit func(topic string, s record.Stream, gained bool)) {
+	each := func(t *sharedTopic, from int, gained bool) {
+		for n := from; n < len(t.shares); n++ {
+			if t.shares[n].owner == int32(i) {
+				visit(t.name, record.Stream{Topic: t.id, Partition: uint32(n)}, gained)
+			}
+		}
+	}
+	for was, now := old.topics, m.topics; len(was) > 0 || len(now) > 0; {
+		switch {
+		case len(was) > 0 && len(now) > 0 && was[0].id == now[0].id:
+			each(&now[0], len(was[0].shares), true)
+			was, now = was[1:], now[1:]
+		case len(now) == 0 || (len(was) > 0 && was[0].name <= now[0].name):
+			each(&was[0], 0, false)
+			was = was[1:]
+		default:
+			each(&now[0], 0, true)
+			now = now[1:]
 		}
 	}
 }

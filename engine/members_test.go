@@ -248,16 +248,16 @@ func TestWhatNoMemberMayBe(t *testing.T) {
 		m     Member
 		want  error
 	}{
-		{"", Member{"a", 1000, []string{"t"}, nil}, errGroupName},
-		{"g", Member{"", 1000, []string{"t"}, nil}, errMemberName},
-		{"g", Member{"a b", 1000, []string{"t"}, nil}, errMemberName},
-		{"g", Member{"a", 999, []string{"t"}, nil}, errSession},
-		{"g", Member{"a", SessionMsMax + 1, []string{"t"}, nil}, errSession},
-		{"g", Member{"a", 1000, nil, nil}, errMemberTopics},
-		{"g", Member{"a", 1000, many, nil}, errMemberTopics},
-		{"g", Member{"a", 1000, []string{"t", "t"}, nil}, errMemberTopics},
-		{"g", Member{"a", 1000, []string{"t", "s"}, nil}, errMemberTopics},
-		{"g", Member{"a", 1000, []string{"/"}, nil}, ErrTopicName},
+		{"", Member{"a", 1000, []string{"t"}, nil, ""}, errGroupName},
+		{"g", Member{"", 1000, []string{"t"}, nil, ""}, errMemberName},
+		{"g", Member{"a b", 1000, []string{"t"}, nil, ""}, errMemberName},
+		{"g", Member{"a", 999, []string{"t"}, nil, ""}, errSession},
+		{"g", Member{"a", SessionMsMax + 1, []string{"t"}, nil, ""}, errSession},
+		{"g", Member{"a", 1000, nil, nil, ""}, errMemberTopics},
+		{"g", Member{"a", 1000, many, nil, ""}, errMemberTopics},
+		{"g", Member{"a", 1000, []string{"t", "t"}, nil, ""}, errMemberTopics},
+		{"g", Member{"a", 1000, []string{"t", "s"}, nil, ""}, errMemberTopics},
+		{"g", Member{"a", 1000, []string{"/"}, nil, ""}, ErrTopicName},
 	} {
 		if ch, err := w.memberships().Join(w.opener(), []byte(c.group), c.m); err != c.want || ch != (Change{}) {
 			t.Errorf("%q %+v: %v, want %v", c.group, c.m, err, c.want)
@@ -266,7 +266,7 @@ func TestWhatNoMemberMayBe(t *testing.T) {
 	for i := range groupMembersMax {
 		w.join("g", fmt.Sprintf("m%03d", i), "t")
 	}
-	_, err := w.memberships().Join(w.opener(), []byte("g"), Member{"one-more", 1000, []string{"t"}, nil})
+	_, err := w.memberships().Join(w.opener(), []byte("g"), Member{"one-more", 1000, []string{"t"}, nil, ""})
 	if !errors.Is(err, ErrMemberLimit) {
 		t.Fatal(err)
 	}

@@ -16,7 +16,7 @@ func CommitOffsets(r *Request) (any, error) {
 		return err
 	})
 	if err != nil {
-		return nil, err
+		return nil, r.FenceLostRights(q, err)
 	}
 	if ms := r.number("linger_ms", 0); ms > 0 && r.Began != 0 {
 		q.LingerUntil = r.Began + int64(ms)*1e6

@@ -144,7 +144,7 @@ func TestPatternsFollowRights(t *testing.T) {
 	s.Reload()
 	_, err := io.ReadAll(stream.Body)
 	testkit.Must(t, err)
-	eu.do("GET /broker/groups/g/poll?member=eu", "unknown_member")
+	eu.do("GET /broker/groups/g/poll?member=eu", "o.eu.1", "!shared")
 }
 
 func TestPatternStartCountsOnlyForANewGroup(t *testing.T) {

@@ -265,8 +265,8 @@ class Member:
         """Reads on after all that the member has. The feed goes on by itself, unless a poll would hand over."""
 
         def following(page: Page) -> Call | None:
-            in_series = page.token and page.generation == generation and not page.revoked
-            return self._poll(page.token, generation, ahead) if in_series and (page.truncated or ahead) else None
+            in_series = page.token and (page.generation == generation or self._group.pattern) and not page.revoked
+            return self._poll(page.token, page.generation, ahead) if in_series and (page.truncated or ahead) else None
 
         generation, wait = self._generation, min(POLL_SECONDS, self._group.session / 3)
         ahead = 0 if self._each_page else wait  # A stream would make a page, and so a commit, of each message.
@@ -302,9 +302,11 @@ class Member:
             self._each_page = True
 
     async def _handle_page(self, page: Page) -> None:
+        if page.added:
+            self._forget_recreated(page)
         await self._resets.report_page(page, stop=self._stop, budget=self._membership.budget)
         if page.generation != self._generation:
-            await self._enter_generation(page.generation)
+            await self._enter_generation(page)
         if page.revoked:  # Its messages are read again, and the new owner need not wait for them.
             self._revoked = page.revoked
             self._feed.drop()
@@ -313,14 +315,23 @@ class Member:
             await self._commit_first_offsets(page)
         self._page, self._at_own_ends = page, self._group.until_end and self._ends.reached(page)
 
-    async def _enter_generation(self, generation: int) -> None:
+    def _forget_recreated(self, page: Page) -> None:
+        """Drops the progress in deleted topics whose names the page adds again, and a commit that may have some."""
+        if again := set(filter(self._resets.knows, page.added)):
+            self._progress.forget(lambda at: at.place in again)
+            self._committer.note_join()
+            self._committer.soon()
+
+    async def _enter_generation(self, page: Page) -> None:
         """Forgets the partitions that are all committed, because each may now be another of the same name."""
-        await self._flush()
-        self._warn_held()
-        self._generation = generation
+        if not page.continues:  # Within a series, topics have only come or gone, and that needs no commit.
+            await self._flush()
+            self._warn_held()
+            self._has_offset = set()
+        self._generation = page.generation
         self._progress.forget(lambda at: at.read.offset <= at.committed)
         held = self._progress.beyond_commit("read")  # A commit would cover those.
-        self._has_offset = {self._group.pattern or topic for topic, _ in held}
+        self._has_offset |= {self._group.pattern or topic for topic, _ in held}
 
     async def _commit_first_offsets(self, page: Page) -> None:
         """In a topic that has appeared since the join, the next run's start would skip a first message that fails."""

@@ -110,6 +110,8 @@ class Membership:
         # The group lives in its topics' cluster.
         home = group.topics[0] if group.topics else group.pattern
         self._headers = {"Ayder-Topic": quote(home)} if home else {}
+        if group.pattern is not None:
+            self._headers["Ayder-Assignment"] = "changes"  # A topic that comes or goes then ends no series.
         self._renewed_at = -math.inf  # The server has answered a request that was sent then, and counts from later.
         self._generation: float = 0  # A heartbeat has shown it since the feed has begun.
 
@@ -160,7 +162,7 @@ class Membership:
             await self._heartbeat()
 
     def changed_since(self, generation: int) -> bool:
-        """Tells whether a heartbeat has shown a later generation, or the end of the session."""
+        """Tells whether a heartbeat has shown a later rebalance, or the end of the session."""
         return self._generation > generation
 
     def forget_changes(self) -> None:
@@ -187,7 +189,8 @@ class Membership:
             self._changes.notify()
 
     async def _renew(self, verb: str, fields: Mapping[str, object], **how: Any) -> int:
+        """Returns the generation. Of a heartbeat, that is the last in which partitions may have moved, if it tells."""
         sent_at = monotonic()
         state = await self._transport.do(replace(self.call(verb, {"member": self.id, **fields}), **how))
-        generation, self._renewed_at = int(state["generation"]), sent_at
+        generation, self._renewed_at = int(state["rebalanced" if "rebalanced" in state else "generation"]), sent_at
         return generation

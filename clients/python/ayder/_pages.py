@@ -68,6 +68,7 @@ class Page:
         self.revoked = set(map(place_of, fields.get("revoked", ())))
         self.token: str | None = fields.get("page")  # The next poll names it, if the server keeps a series.
         self.continues = False  # It goes on in a series, so it lists only the partitions that have moved.
+        self.added = set[Place]()  # These are new to the series that it goes on in.
         self.arrived_at = 0.0
         self.size = len(columns.offsets)
         self.taken = 0
@@ -82,6 +83,8 @@ class Page:
             count, end = entry["count"], Offset(entry["next_offset"], entry.get("history"))
             first = offsets[start] if count else end.offset
             self.parts.append(Part(place_of(entry), count, first, end, entry.get("committed_offset") or 0))
+            if "added" in entry:
+                self.added.add(place_of(entry))
 
     @property
     def left(self) -> int:

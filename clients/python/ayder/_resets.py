@@ -64,6 +64,10 @@ class Resets:
         self._lock = threading.RLock()  # This is for the states, and is never held during a wait.
         self._partitions = defaultdict[Place, PartitionState](PartitionState)
 
+    def knows(self, place: Place) -> bool:
+        """Tells whether a page has had a partition of that name."""
+        return place in self._partitions
+
     def note_join(self) -> None:
         with self._lock:
             for state in self._partitions.values():
@@ -82,8 +86,8 @@ class Resets:
 
     async def report_page(self, page: Page, **how: Any) -> None:
         """Reports the resets that a page names or shows. Progress beyond the page's beginning is forgotten."""
-        if not page.continues:  # A series only goes forward.
-            firsts = {part.place: part.first for part in page.parts}
+        if not page.continues or page.added:  # A series only goes forward.
+            firsts = {part.place: part.first for part in page.parts if not page.continues or part.place in page.added}
             for place, first in firsts.items():
                 await self._check_beginning(place, first, **how)
             self._progress.forget(lambda at: firsts.get(at.place, math.inf) < max(at.committed, at.read.offset))

@@ -113,6 +113,12 @@ export class Committer {
     if (this.#running) this.#running.isOvertaken = true;
   }
 
+  /** Ignores the outcome of the background's commit, and has another follow. */
+  beginAgain(): void {
+    this.#overtake();
+    this.soon();
+  }
+
   /** Commits what is done, and waits for that. */
   flush(signal: AbortSignal): Promise<void> {
     return this.commit(this.progress.beyondCommit("done"), { signal });

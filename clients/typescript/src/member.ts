@@ -217,9 +217,10 @@ export class Member {
     const offsets = token ? [] : this.#progress.beyondCommit("read");
     this.#membership.forgetChanges();
     this.#feed.begin(offsets.length > 0 ? { ...first, method: "POST", body: toBody({ offsets }) } : first, (page) => {
-      const isInSeries = page.token && page.generation === generation && page.revoked.length === 0;
+      const mayAcknowledge = page.generation === generation || group.pattern !== undefined;
+      const isInSeries = page.token && mayAcknowledge && page.revoked.length === 0;
       const goesOn = isInSeries && (page.truncated || aheadWaitMs > 0);
-      return goesOn ? this.#poll(generation, page.token, aheadWaitMs) : undefined;
+      return goesOn ? this.#poll(page.generation, page.token, aheadWaitMs) : undefined;
     });
   }
 
@@ -248,8 +249,9 @@ export class Member {
 
   async *#handlePage(page: Page): Yielding {
     if (page.truncated) this.#turns.need(); // The next request leaves before the program works.
+    this.#forgetRecreated(page);
     await this.#resets.reportPage(page, this.#progress, this.#stop.signal);
-    if (page.generation !== this.#generation) await this.#enterGeneration(page.generation);
+    if (page.generation !== this.#generation) await this.#enterGeneration(page);
     // The next poll has these messages too, and the new owner need not wait for them.
     if (page.revoked.length > 0) return yield* this.#handOver(page.revoked);
     const isAtEnd = this.settings.untilEnd && this.#ends.areReachedBy(page);
@@ -265,11 +267,23 @@ export class Member {
     if (this.#commitsEachPage || !this.#committer.runs) await this.#flush();
   }
 
+  /** Drops the progress in deleted topics whose names the page adds again, and a commit that may have some of it. */
+  #forgetRecreated({ runs }: Page): void {
+    const again = runs.filter((run) => run.isAdded && this.#resets.knows(run.next));
+    if (again.length === 0) return;
+    const names = new Set(again.map((run) => nameOf(run.next)));
+    this.#progress.forget((at) => names.has(nameOf(at)));
+    this.#committer.beginAgain();
+  }
+
   /** Forgets the partitions that are all committed, because each may now be another of the same name. */
-  async #enterGeneration(generation: bigint): Promise<void> {
-    await this.#flush();
+  async #enterGeneration({ generation, continues }: Page): Promise<void> {
+    // Within a series, topics have only come or gone, and that needs no commit.
+    if (!continues) {
+      await this.#flush();
+      this.#hasOffset.clear();
+    }
     this.#generation = generation;
-    this.#hasOffset.clear();
     this.#progress.forget((at) => at.read.offset <= at.committed);
     // The commit of a first offset would cover what the member holds there.
     const { pattern } = this.settings.group;

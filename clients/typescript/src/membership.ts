@@ -53,7 +53,9 @@ export class Membership {
     readonly waker: Waker,
   ) {
     const home = group.pattern ?? group.topics[0] ?? "";
-    this.common = { headers: { "Ayder-Topic": encodeURIComponent(home) }, budget: {}, direct: true };
+    // With this header, a topic that comes or goes ends no series.
+    const changes = group.pattern !== undefined && { "Ayder-Assignment": "changes" };
+    this.common = { headers: { "Ayder-Topic": encodeURIComponent(home), ...changes }, budget: {}, direct: true };
   }
 
   segments(...verb: string[]): string[] {
@@ -65,13 +67,16 @@ export class Membership {
     return this.transport.do({ ...this.common, ...call, method: "POST", path, body: toBody(fields) });
   }
 
-  /** Makes a call that renews the session, and returns the generation. */
+  /**
+   * Makes a call that renews the session, and returns the generation. Of a heartbeat, that is the last in which
+   * partitions may have moved, if the server tells.
+   */
   async #renew(verb: string, fields: object, signal: AbortSignal): Promise<bigint> {
     const sentAt = performance.now();
     const { member } = this.group;
-    const { generation } = await this.post<{ generation: Int64 }>(verb, { member, ...fields }, { signal });
+    const state = await this.post<{ generation: Int64; rebalanced?: Int64 }>(verb, { member, ...fields }, { signal });
     this.#renewedAt = Math.max(this.#renewedAt, sentAt);
-    return BigInt(generation);
+    return BigInt(state.rebalanced ?? state.generation);
   }
 
   /** Returns the generation. */
@@ -132,7 +137,7 @@ export class Membership {
     if (performance.now() - this.#renewedAt >= this.group.sessionMs / 2) await this.#heartbeat(signal);
   }
 
-  /** Tells whether a heartbeat has shown a later generation, or the end of the session. */
+  /** Tells whether a heartbeat has shown a later rebalance, or the end of the session. */
   hasChangedSince(generation: bigint): boolean {
     return this.#generation > generation;
   }

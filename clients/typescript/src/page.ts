@@ -46,6 +46,8 @@ interface Run {
   /** The offset of its first message, or else of its end. */
   readonly first: bigint;
   readonly count: number;
+  /** It is new to the series that the page goes on in. */
+  readonly isAdded: boolean;
   /** Returns the next of its records. */
   read(): StoredRecord;
 }
@@ -56,6 +58,7 @@ interface WirePartition extends TopicPartition {
   history?: string;
   /** Only a binary page has it. */
   count?: number;
+  added?: boolean;
 }
 
 interface WirePage extends WireResets {
@@ -167,12 +170,14 @@ function fromJSON(wire: WirePage): Page {
 class JSONRun implements Run {
   readonly next: Offset;
   readonly committed: bigint;
+  readonly isAdded: boolean;
   readonly messages: WireRecord[] = [];
   #read = 0;
 
   constructor(entry: WirePartition) {
     this.next = nextOf(entry);
     this.committed = BigInt(entry.committed_offset ?? 0);
+    this.isAdded = entry.added === true;
   }
 
   get count(): number {
@@ -220,6 +225,7 @@ class BinaryRun implements Run {
   readonly committed: bigint;
   readonly count: number;
   readonly first: bigint;
+  readonly isAdded: boolean;
   readonly #rows: DataView;
   /** The next message has its row and its bytes here. */
   #row: number;
@@ -229,6 +235,7 @@ class BinaryRun implements Run {
     this.next = nextOf(entry);
     this.committed = BigInt(entry.committed_offset ?? 0);
     this.count = entry.count ?? 0;
+    this.isAdded = entry.added === true;
     this.first = this.count > 0 ? rows.getBigUint64(row, true) : this.next.offset;
     this.#rows = rows;
     this.#row = row;

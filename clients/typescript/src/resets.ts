@@ -101,6 +101,11 @@ export class Resets {
     return state;
   }
 
+  /** Tells whether a page has had a partition of that name. */
+  knows(place: TopicPartition): boolean {
+    return this.#partitions.has(nameOf(place));
+  }
+
   noteCommit(at: Offset): void {
     const state = this.#stateOf(at);
     if (at.offset > (state.committed?.offset ?? 0n)) state.committed = at;
@@ -145,10 +150,10 @@ export class Resets {
         return first < at.committed || first < at.read.offset;
       });
     }
-    for (const { next, first, committed } of page.runs) {
+    for (const { next, first, committed, isAdded } of page.runs) {
       const state = this.#stateOf(next);
       // A series never goes back, and it may well be behind an offset that the program has committed by itself.
-      if (!page.continues) await this.#checkBeginning(state, first, signal);
+      if (!page.continues || isAdded) await this.#checkBeginning(state, first, signal);
       Object.assign(state, { read: next, rejoined: false, wentBack: false });
       this.noteCommit({ ...next, offset: committed });
     }
