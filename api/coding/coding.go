@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/klauspost/compress/flate"
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
@@ -39,6 +40,9 @@ const (
 	zstdWindowBytes = 1 << 20
 
 	gzipHead = "\x1f\x8b\x08\x00\x00\x00\x00\x00\x00\xff" // RFC 1952, without a name or a time
+
+	zstdHead      = "\x28\xb5\x2f\xfd\x04\x50" // RFC 8878, with a checksum and a window of zstdWindowBytes
+	zstdLastBlock = "\x01\x00\x00"             // an empty one
 )
 
 var names = [...]string{Gzip: "gzip", Snappy: "snappy", Zstd: "zstd"}
@@ -79,17 +83,19 @@ func (c Codec) Page(buf, page []byte) (_ []byte, pays bool) {
 
 // Stream is a body in Gzip or Zstd. A client can decode each part as soon as it has arrived.
 //
-// With zstd a part is a frame. With gzip all parts are one member, because curl and browsers read only the first.
+// All parts are one gzip member or zstd frame. Many clients read only the first, and one that has no end shows that the
+// body was cut off.
 type Stream struct {
 	Codec     Codec
 	begun     bool
-	sum, size uint32
+	sum, size uint32         // of gzip
+	digest    *xxhash.Digest // of zstd
 }
 
 // Append compresses the next part.
 func (s *Stream) Append(dst, part []byte, last bool) []byte {
 	if s.Codec == Zstd {
-		return appendZstd(dst, part)
+		return s.appendFrame(dst, part, last)
 	}
 	if !s.begun {
 		s.begun, dst = true, append(dst, gzipHead...)
@@ -101,6 +107,52 @@ func (s *Stream) Append(dst, part []byte, last bool) []byte {
 		dst = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(dst, s.sum), s.size)
 	}
 	return dst
+}
+
+// appendFrame is Append for zstd. It compresses the part as a frame, and keeps only the blocks. They fit into any
+// frame, because the encoder's fastest level repeats no match offset that the same block has not spelled out.
+func (s *Stream) appendFrame(dst, part []byte, last bool) []byte {
+	if !s.begun && last {
+		return appendZstd(dst, part)
+	}
+	if !s.begun {
+		s.begun, s.digest = true, xxhash.New()
+		dst = append(dst, zstdHead...)
+	}
+	_, _ = s.digest.Write(part)
+	start := len(dst)
+	dst = appendZstd(dst, part)
+	dst = append(dst[:start], openBlocks(dst[start:])...)
+	if last {
+		dst = binary.LittleEndian.AppendUint32(append(dst, zstdLastBlock...), uint32(s.digest.Sum64()))
+	}
+	return dst
+}
+
+// openBlocks returns the blocks of a frame, with the last one no longer marked as such (RFC 8878 section 3.1.1.2).
+func openBlocks(frame []byte) []byte {
+	const (
+		headBytes = 3
+		lastBit   = 1
+		typeRLE   = 1
+	)
+	var h zstd.Header
+	blocks, err := h.DecodeAndStrip(frame)
+	if err != nil {
+		panic("bug: the zstd encoder has written no frame")
+	}
+	for at := 0; ; {
+		head := int(blocks[at]) | int(blocks[at+1])<<8 | int(blocks[at+2])<<16
+		blocks[at] &^= lastBit
+		size := head >> 3
+		if head>>1&3 == typeRLE {
+			size = 1
+		}
+		at += headBytes + size
+		if head&lastBit != 0 {
+			return blocks[:at]
+		}
+	}
 }
 
 // The encoders cannot fail: their options are constant, and they write to memory.

@@ -200,6 +200,7 @@ var modules = map[string][]string{
 	"github.com/prometheus/client_golang":     {"internal/metrics"},
 	"github.com/prometheus/client_model":      {"internal/metrics"},
 	"github.com/prometheus/common":            {"internal/metrics"},
+	"github.com/cespare/xxhash/v2":            {"api/coding"},
 	"github.com/klauspost/compress": {
 		"api", "api/coding", "internal/fileformat", "query/schema", "internal/recordbatch", "link",
 		"aof/internal/cold", "tools/damagetest", "backup/archive",
