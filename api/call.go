@@ -119,10 +119,11 @@ func (c *call) finish(l *loop, response *plain.Response, commitNs int64, err err
 	switch s := x.conn.stream; {
 	case c.streaming && s == nil: // it has ended
 	case c.streaming && err != nil:
-		s.fail(err)
+		s.write(appendFailure(nil, err, false))
+		s.complete()
 	case c.streaming:
 		s.write(body)
-		s.end()
+		s.complete()
 	case err != nil:
 		l.refuseDetached(x, err)
 	case commitNs > 0:

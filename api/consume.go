@@ -106,6 +106,9 @@ func (l *loop) consume(x *exchange, source page.Source) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
+	if l.exportsAtLeader(x, p) {
+		return reply{}, broker.ErrNotLeader
+	}
 	source.Stream = p.Stream()
 	if a.start == startCommitted && !a.has(pSince) {
 		if err := broker.CheckArrived(l.engine.TopicByID(source.Stream.Topic)); err != nil {

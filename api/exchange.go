@@ -98,7 +98,7 @@ const (
 	midStream      // its response has begun, and can only get another page or end (page_stream.go)
 	missedNothing  // up to the offset at which it waits in a partition (see passPage)
 	produceCounted // see countProduce
-	endsItself     // its stream has until=end
+	endsItself     // its stream is an export, or the progress of a call
 )
 
 // given returns h, unless the client could not send it back the way that the request has come.
@@ -160,8 +160,10 @@ func (x *exchange) Begin(b *broker.Loop) (*broker.Request, error) {
 	if x.route == nil {
 		return &x.Request, nil
 	}
-	if x.args.has(pUntil) {
-		x.flags |= endsItself
+	if x.args.has(pUntil) || x.route.is(plainLane) {
+		if err := x.frameToEnd(); err != nil {
+			return nil, err
+		}
 	}
 	if x.args.timing {
 		x.flags |= wantsTiming

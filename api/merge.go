@@ -43,6 +43,9 @@ func consumeTopic(l *loop, x *exchange) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
+	if a.has(pUntil) && l.exportsAtLeader(x, broker.PartitionsOf(t)...) {
+		return reply{}, broker.ErrNotLeader
+	}
 	l.server.broker.UseGroup(a.group)
 	if !x.wait.read.merge.isOf(t) {
 		m := &merge{topic: t.ID(), searches: a.has(pSince) && !a.has(pCursor)}

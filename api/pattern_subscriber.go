@@ -180,6 +180,8 @@ func (sub *patternSubscriber) place(at *tailedPartition, t *engine.Topic) {
 	switch {
 	case sub.atEnd:
 		at.next = end
+	case sub.untilEnd && !at.Rocket():
+		at.next = sub.pins.add(sub.loop.engine, at.Partition, at.Floor(), end, false)
 	case sub.after == nil:
 		at.fromFloor = true
 	case at.Rocket(), t.Created() > sub.after.Index: // All that it has may be new.
@@ -328,6 +330,7 @@ func (sub *patternSubscriber) send(at *tailedPartition, pg *page.Page, err error
 
 func (sub *patternSubscriber) moveTo(at *tailedPartition, next uint64) {
 	at.fromFloor, at.next = at.fromFloor && next == at.next, next
+	sub.pins.move(at.Stream(), next)
 	sub.markDue(at)
 	sub.settle(at, next)
 	sub.noteMove()
@@ -420,6 +423,7 @@ func (sub *patternSubscriber) heartbeat(*loop) { sub.stream.pad() }
 func (sub *patternSubscriber) gone(l *loop) {
 	l.broker.Unsubscribe(&sub.catalogue)
 	l.broker.StopTimer(&sub.idTimer)
+	sub.pins.release()
 	for topic := range sub.topics {
 		sub.drop(topic)
 	}

@@ -23,6 +23,7 @@ type streamRead struct {
 
 	untilEnd bool              // it ends where its partitions did when it began
 	ends     map[uint32]uint64 // by partition, if it has one topic
+	pins     exportPins
 }
 
 // limitTo takes the limits from x.
@@ -33,15 +34,16 @@ func (sr *streamRead) limitTo(x *exchange, source page.Source) {
 	}
 }
 
-// endAt notes where a partition ends as the stream begins.
-func (sr *streamRead) endAt(s record.Stream, end uint64) {
+// span notes where an export ends in a partition, and returns where the stream begins in it.
+func (sr *streamRead) span(l *loop, x *exchange, s record.Stream, first, end uint64) uint64 {
 	if !sr.untilEnd {
-		return
+		return first
 	}
 	if sr.ends == nil {
 		sr.ends = map[uint32]uint64{}
 	}
 	sr.ends[s.Partition] = end
+	return sr.pins.add(l.engine, l.engine.Partition(s), first, end, x.namesPosition())
 }
 
 // caughtUp notes that the stream has sent all that there is.

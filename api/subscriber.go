@@ -38,7 +38,7 @@ func (l *loop) follow(x *exchange, pg *page.Page, resets []problem.Reset) reply 
 	sub.subscription.Group = string(x.args.group)
 	id := func(b []byte) []byte { return sub.AppendEventID(b, sub.next) }
 	sub.prepare(x, pg, id, append(resets, l.skipped(pg, pg.End)...))
-	sub.endAt(pg.Stream, pg.End)
+	sub.next = sub.span(l, x, pg.Stream, pg.First, pg.End)
 	connLoop := x.conn.loop
 	if connLoop == l {
 		return l.beginStream(x, sub.Form == page.Events, sub)
@@ -96,6 +96,7 @@ func (sub *subscriber) more(l *loop, s *eventStream) {
 // skipToUnread passes the messages of other keys, and returns where those end that the stream has to read.
 func (sub *subscriber) skipToUnread(l *loop, p *engine.Partition) (end uint64) {
 	sub.next, end = sub.unread(p, sub.next)
+	sub.pins.move(sub.Stream, sub.next)
 	sub.History = sub.History.OrLater(l.server.broker.HistoryOf(p))
 	return end
 }
@@ -111,6 +112,7 @@ func (sub *subscriber) skippedTo(l *loop) []byte {
 // gone implements streamSource.
 func (sub *subscriber) gone(l *loop) {
 	sub.keys.stop()
+	sub.pins.release()
 	l.broker.Unsubscribe(&sub.subscription)
 	if sub.feed != nil {
 		l.broker.StopTimer(&sub.feed.timer)

@@ -27,8 +27,8 @@ func (l *loop) followTopic(x *exchange, m *merge, pg *page.Page) reply {
 	sub := &topicSubscriber{group: string(x.args.group), cursor: m.cursor()}
 	id := func(b []byte) []byte { return sub.cursor.AppendEventID(b) }
 	sub.prepare(x, pg, id, append(m.resets, m.skipped(l, func(i int) uint64 { return m.positions[i].end })...))
-	for _, p := range m.positions {
-		sub.endAt(p.stream, p.end)
+	for i, p := range m.positions {
+		sub.cursor.Offsets[i] = sub.span(l, x, p.stream, p.first, p.end)
 	}
 	return l.beginStream(x, sub.Form == page.Events, sub)
 }
@@ -61,6 +61,7 @@ func (sub *topicSubscriber) more(l *loop, s *eventStream) {
 // gone implements streamSource.
 func (sub *topicSubscriber) gone(l *loop) {
 	sub.keys.stop()
+	sub.pins.release()
 	for _, subscription := range sub.subscriptions {
 		l.broker.Unsubscribe(subscription)
 	}
@@ -124,6 +125,7 @@ func (sub *topicSubscriber) findDue(l *loop, t *engine.Topic) bool {
 // moveTo sets the cursor's offset in p, with a history that covers what the caller has seen of p.
 func (sub *topicSubscriber) moveTo(l *loop, p *engine.Partition, offset uint64) {
 	sub.cursor.Offsets[p.Stream().Partition] = offset
+	sub.pins.move(p.Stream(), offset)
 	sub.cursor.History = sub.cursor.History.OrLater(l.server.broker.HistoryOf(p))
 }
 

@@ -3682,7 +3682,7 @@ components:
     filter_key: {name: key, in: query, description: 'only messages with this key. Filters scan, and a page ends after skipping about 16 MiB, so it can be empty and `truncated`. `limit` counts the messages that match all filters', schema: {type: string}}
     filter_any_key: {name: any_key, in: query, description: 'only messages with one of these keys. Give the parameter once for each', schema: {type: array, maxItems: 100, items: {type: string, minLength: 1}}}
     filter_key_prefix: {name: key_prefix, in: query, description: only messages whose key begins with this, schema: {type: string, minLength: 1}}
-    until: {name: until, in: query, description: 'respond with NDJSON, and stop where the partitions ended when the request came. A response that cannot get there breaks off without its last chunk, so that HTTP/1.1 clients report an error', schema: {type: string, enum: [end]}}
+    until: {name: until, in: query, description: 'respond with NDJSON, and stop where the partitions ended when the request came. A response that cannot get there breaks off without its last chunk, so that clients report an error. A request over HTTP/1.0 gets chunks too if it has `Connection: close`, as those of nginx do, and is refused otherwise', schema: {type: string, enum: [end]}}
     filter_header: {name: header, in: query, description: 'only messages with this header, as `name:value`. The name matches in any case', schema: {type: string}}
     schedule: {name: schedule, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
     link: {name: link, in: path, required: true, schema: {$ref: '#/components/schemas/Name'}}
@@ -4446,7 +4446,7 @@ components:
       description: |
         If `Accept` asks for JSON lines and the evaluation takes over a second: a line
         `{"progress":{"scanned":1,"total":9,"elapsed_ms":1000}}` every second, then the result or an error as the last line.
-        Check that line's `ok`, because the status has already been sent. If it never comes, the server stopped or the token was revoked.
+        Check that line's `ok`, because the status has already been sent. If the server stops or the token is revoked before it, the response breaks off.
     KeyHistory: {type: string, maxLength: 64, description: 'opaque; send it back beside `cas`, which a restore may give out again. Absent in a mixed cluster, and before the commit'}
     KVChanged:
       type: object

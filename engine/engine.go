@@ -87,6 +87,7 @@ type Engine struct {
 	deadTopics  deadTopics
 	conflicts   conflicts
 	holds       holds
+	pins        pins
 	gaps        map[record.Stream][]Gap // constant while loops run
 
 	deletions atomic.Uint64 // topics deleted since the start; the shards see that they have something to give up

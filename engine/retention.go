@@ -277,6 +277,7 @@ func (fl *Floors) Retain(b *record.Batch, commandsMax int) (commands int, done b
 }
 
 func (fl *Floors) retainTopic(b *record.Batch, t *Topic, now uint64, h holdsSummary) (commands int) {
+	var mayGrow, measured bool // once, and only for a topic with pins
 	for i, p := range t.partitions {
 		if p.owner != fl.shard || (p.index == nil && p.rocket == nil) {
 			continue
@@ -290,7 +291,13 @@ func (fl *Floors) retainTopic(b *record.Batch, t *Topic, now uint64, h holdsSumm
 		if h.holders > 0 {
 			offset, policy.MaxBytes = p.finished.Load(), fl.sizeLimit(p, policy.MaxBytes, h, now)
 		}
-		offset = max(offset, p.index.expired(policy, p.Next(), now, fl.leadMs, fl.written))
+		due := p.index.expired(policy, p.Next(), now, fl.leadMs, fl.written)
+		offset = max(offset, fl.shard.engine.pins.decide(p, due, func() uint64 {
+			if !measured {
+				mayGrow, measured = fl.shard.engine.mayGrowForPins(t), true
+			}
+			return p.index.expired(policy.despitePins(mayGrow), p.Next(), now, fl.leadMs, fl.written)
+		}))
 		if offset <= p.Floor() || offset <= fl.pending[p].at.Offset {
 			continue
 		}

@@ -94,6 +94,7 @@ func (p *Partition) applyFloor(sec section) error {
 	at := Mark{sec.Base, binary.LittleEndian.Uint64(sec.Body)}
 	if c, ok := p.owner.floors.pending[p]; ok && c.at.Offset <= at.Offset {
 		delete(p.owner.floors.pending, p)
+		defer p.owner.engine.pins.forget(p) // once readers see the new floor
 	}
 	if at.Offset <= p.floor.Load() {
 		return nil
@@ -120,11 +121,15 @@ func (p *Partition) applyFloor(sec section) error {
 // FloorMoves grows after the floor of a sealed partition has moved. Any goroutine may ask.
 func (e *Engine) FloorMoves() uint64 { return e.cuts.Load() }
 
-func (fl *Floors) rollback() { clear(fl.pending) }
+func (fl *Floors) rollback() {
+	clear(fl.pending)
+	fl.shard.engine.pins.forgetAll(func(p *Partition) bool { return p.owner == fl.shard })
+}
 
 func (fl *Floors) dropDeleted() {
 	maps.DeleteFunc(fl.pending, func(p *Partition, _ pendingFloor) bool { return p.DeletedAt() != 0 })
 	maps.DeleteFunc(fl.excesses, func(p *Partition, _ excess) bool { return p.DeletedAt() != 0 })
+	fl.shard.engine.pins.forgetAll(func(p *Partition) bool { return p.DeletedAt() != 0 })
 }
 
 // prepareFloor corrects the count of bytes below a floor, where the partition's own count lacks missing messages.
