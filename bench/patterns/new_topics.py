@@ -118,9 +118,9 @@ def main(binary: str, topics: int, seconds: int, directory: str) -> bool:
         for n in range(first, topics, 8):
             call(c, "POST", "/broker/topics", f'{{"name":"t.{n}"}}')
 
-    consume = [binary, "consume", "--server", address, "--token=dev", "--pattern=t.*", "--join", "--offset=latest"]
+    consume = [binary, "consume", "--server", address, "--token=dev", "--pattern", "t.*", "--join"]
     members = {
-        "Go": [*consume, "--group=go"],
+        "Go": [*consume, "--group=go"],  # It is first, so it has no backlog.
         "Python": [sys.executable, str(HERE / "printing.py"), address],
         "TypeScript": ["node", str(HERE / "printing.mjs"), address],
     }
