@@ -156,7 +156,6 @@ func (s *session) run(args []string) error {
 	if c == nil {
 		return s.list(args[0])
 	}
-	s.command = c
 	flags, do := s.flags(c)
 	help := "see ayder " + c.name + " --help"
 	warnings, err := typo.ParseFlags(flags, rest, help)
@@ -185,6 +184,7 @@ func (s *session) run(args []string) error {
 
 // flags declares a command's flags, and returns what runs it once they are parsed.
 func (s *session) flags(c *command) (*pflag.FlagSet, func(*session, []string) error) {
+	s.command = c
 	flags := pflag.NewFlagSet(c.name, pflag.ContinueOnError)
 	flags.SetOutput(s.Err)
 	flags.SortFlags = false
