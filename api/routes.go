@@ -95,7 +95,7 @@ func dataRoutes() []route {
 		offLoop("POST /broker/retention", plain.SetRetention, admin, leader, noParams, namesInBody),
 		spanning("GET /broker/groups", plain.ListGroups, read, local, listParams.with(pTopic, pWholeTopics), "group"),
 		offLoop("GET /broker/groups/{group}", plain.DescribeGroup, read, local, accepts(pWholeTopics, pConsistency)),
-		offLoop("DELETE /broker/groups/{group}", plain.DeleteGroup, admin, leader, noParams),
+		offLoop("DELETE /broker/groups/{group}", plain.DeleteGroup, admin, leader, accepts(pTopic)),
 		offLoop("POST /broker/groups/{group}/commit", plain.CommitOffsets, read, leader,
 			accepts(pLinger), namesInBody, listsOffsets, anyGroup),
 		offLoop("POST /broker/groups/{group}/reset", plain.ResetGroup, admin, leader, noParams, namesInBody, anyGroup),

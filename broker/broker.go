@@ -102,6 +102,7 @@ func New(o Options) *Broker {
 		Journals: func() bool { return b.options.allSupport(raftlog.FeatureJournals) },
 		Memory:   o.Memory, StateMemory: eval.NewStateMemory(o.PipelineBytes), KeepCompressed: KeepCompressed,
 	}
+	o.Engine.SpreadTopicsIf(func() bool { return b.options.allSupport(raftlog.FeatureJournals) })
 	b.rocketBytesMax = o.Engine.Config().RocketBytesMax + int64(o.Memory.Share(rocketOverdraftBytes))
 	n := cmp.Or(o.QueryWorkers, QueryWorkersFor(runtime.GOMAXPROCS(0)))
 	readers, queries := max(readersMin, n), n*queriesPerWorker

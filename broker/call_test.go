@@ -84,7 +84,7 @@ func TestResetOfATopicMadeAnew(t *testing.T) {
 	f := newFixture(t, 3, func(o *Options) { o.Cluster = new(leadingCluster) })
 	spec := f.create("t", 6).Spec()
 	f.hold()
-	var offsets map[uint32]uint64
+	var offsets map[record.Stream]uint64
 	reset := f.begin(func(c *Call) (err error) {
 		offsets, err = c.ResetGroup(Reset{Group: "g", Topic: "t"})
 		return err

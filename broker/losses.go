@@ -73,7 +73,7 @@ func (b *Broker) Losses() ([]GroupLoss, error) {
 	defer cancel()
 	read := func(yield func(*engine.Partition) bool) {
 		for t := range c.Topics {
-			if t.Mode() == engine.Rocket || !t.HasReaders() {
+			if t.Mode() == engine.Rocket || !b.Engine().IsRead(t) {
 				continue
 			}
 			for i := range t.Partitions() {
@@ -119,12 +119,13 @@ func (l *Loop) addBacklog(dst []Position, first int, p *engine.Partition, group 
 		if !slices.ContainsFunc(dst[handled:known], func(at Position) bool { return at.Group == group }) &&
 			(p.Floor() < p.Next() || (p.Loss(group).Messages > 0 && !l.hasMoved(p))) {
 			hasKafkaMembers := l.broker.CheckUnclaimed(group, t.Name()) != nil // They share out all partitions.
-			dst = append(dst, Position{Group: group, Partition: p, Assumed: !hasKafkaMembers})
+			matched := l.engine.MatchedBy(t, group)
+			dst = append(dst, Position{Group: group, Partition: p, Assumed: !hasKafkaMembers && !matched})
 		}
 	}
 	if group == "" {
 		p.EachUncommitted(t, add)
-	} else if known == first && t.ReadBy(group) {
+	} else if known == first && l.engine.Reads(group, t) {
 		add(group)
 	}
 	if len(dst) == first || l.hasMoved(p) {

@@ -22,6 +22,9 @@ func (b *Broker) RequirePatterns() error {
 
 // match leaves out a topic that is still being moved here, which would fail the polls of all others.
 func (ms *Members) match(m *engine.Membership) (_ engine.Change, more bool, _ error) {
+	if change, err := ms.storePatterns(m); err != nil || change.Batch() != nil {
+		return change, true, err
+	}
 	l := ms.loop
 	arrived := func(t *engine.Topic) bool { return CheckArrived(t) == nil }
 	return l.shard.Memberships().Match(l.batches.opener(aof.NoCommits), m, arrived)

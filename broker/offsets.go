@@ -91,7 +91,7 @@ type Position struct {
 	Lost, LostAtMs uint64 // see engine.Loss
 	AtRisk         uint64 // unread messages that retention will soon delete; 0 while the group is below the floor
 	Start          uint64 // without a commit: where the group is taken to begin, if that is above the floor
-	Assumed        bool   // the group has neither a commit nor a member here, so it may not read this partition
+	Assumed        bool   // the group has no commit, member or pattern here, so it may not read this partition
 }
 
 // Lag is how many messages the group has yet to read.
@@ -109,8 +109,8 @@ func (c *Call) Positions(group string, visit func(Position)) ([]*engine.Membersh
 }
 
 // Backlogs is Positions with what the groups have lost. It also visits the partitions where a group has neither a
-// commit nor a member but a lag or a loss, if it has committed elsewhere in the topic. For all groups at once, that is
-// limited to those of engine.Partition.EachUncommitted.
+// commit nor a member but a lag or a loss, if it has committed elsewhere in the topic or has a stored pattern that
+// matches. For all groups at once, that is limited to those of engine.Partition.EachUncommitted.
 func (c *Call) Backlogs(group string, visit func(Position)) ([]*engine.Membership, error) {
 	return c.positions(c.allPartitions, group, true, visit)
 }
@@ -178,13 +178,29 @@ func appendPositions(dst []Position, p *engine.Partition, group string, handling
 	return dst
 }
 
-// DeleteGroup deletes a group's committed offsets in the topics that the token can access. If it fails halfway, calling
-// it again finishes the job.
+// DeleteGroup deletes a group's stored patterns and committed offsets in the topics that the token can access. If it
+// fails halfway, calling it again finishes the job.
 func (c *Call) DeleteGroup(group string) (found bool, err error) {
 	if err := c.checkNoMembers(group, engine.TopicSet{Has: c.CanAccess}); err != nil {
 		return false, err
 	}
-	return c.DeleteOffsets(group, c.allPartitions)
+	return c.deleteOffsets(group, c.allPartitions, func(*Loop, *engine.Pattern) bool { return true })
+}
+
+// DeleteTopicOffsets deletes a group's committed offsets in a topic that none of its members reads. If the group runs,
+// it has evidently given up the stored patterns that match the topic, so they go too. Otherwise they stay, since its
+// members would read the topic when they return.
+func (c *Call) DeleteTopicOffsets(group, topic string) (found bool, err error) {
+	t, err := find(c, func() (*engine.Topic, error) { return c.broker.Topic([]byte(topic)) })
+	if err != nil {
+		return false, err
+	}
+	if err := c.CheckNotSubscribed(group, topic); err != nil {
+		return false, err
+	}
+	return c.deleteOffsets(group, slices.Values(Partitions(t)), func(l *Loop, p *engine.Pattern) bool {
+		return p.Matches(topic) && len(l.shard.Memberships().Of(group)) > 0
+	}, "topic", topic)
 }
 
 // CheckNotSubscribed refuses a change of a group's offsets in a topic that one of its members reads.
@@ -194,6 +210,13 @@ func (c *Call) CheckNotSubscribed(group, topic string) error {
 
 // DeleteOffsets deletes a group's committed offsets in partitions, of which the caller has checked CheckNotSubscribed.
 func (c *Call) DeleteOffsets(group string, partitions iter.Seq[*engine.Partition]) (found bool, err error) {
+	return c.deleteOffsets(group, partitions, nil)
+}
+
+// deleteOffsets first calls forgetPatterns, unless doomed is nil. attrs are for the server's log.
+func (c *Call) deleteOffsets(
+	group string, partitions iter.Seq[*engine.Partition], doomed func(*Loop, *engine.Pattern) bool, attrs ...any,
+) (found bool, err error) {
 	name := []byte(group)
 	remove := func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
 		if !p.KnowsGroup(name) {
@@ -207,10 +230,15 @@ func (c *Call) DeleteOffsets(group string, partitions iter.Seq[*engine.Partition
 		found = true
 		return open.batch, 0, nil
 	}
-	err = c.destroy("deleted a group's offsets", func() (bool, error) {
-		err := c.writeEach(partitions, remove)
+	err = c.destroy("deleted a group's offsets", func() (_ bool, err error) {
+		if doomed != nil {
+			found, err = c.forgetPatterns(group, doomed)
+		}
+		if err == nil {
+			err = c.writeEach(partitions, remove)
+		}
 		return found, err
-	}, "group", group)
+	}, append([]any{"group", group}, attrs...)...)
 	if found && err == ErrNotLeader { // the next leader might say that there was no such group
 		err = problem.LeadershipLost
 	}
@@ -220,7 +248,7 @@ func (c *Call) DeleteOffsets(group string, partitions iter.Seq[*engine.Partition
 // Reset says where a group is to be set.
 type Reset struct {
 	Group, Topic string
-	Pattern      *engine.Pattern // instead of Topic, only for StartGroup
+	Pattern      *engine.Pattern // instead of Topic and Partition
 	Partition    *uint32         // nil: all
 	Offset       uint64
 	TimeMs       *uint64 // instead of Offset: the first message that is not older, else the end
@@ -229,7 +257,7 @@ type Reset struct {
 
 // ResetGroup sets a group's committed offsets, and returns them by partition. If it fails halfway, calling it again
 // finishes the job.
-func (c *Call) ResetGroup(to Reset) (map[uint32]uint64, error) {
+func (c *Call) ResetGroup(to Reset) (map[record.Stream]uint64, error) {
 	for {
 		partitions, err := find(c, func() ([]*engine.Partition, error) { return to.partitions(c.broker) })
 		if err != nil {
@@ -244,7 +272,7 @@ func (c *Call) ResetGroup(to Reset) (map[uint32]uint64, error) {
 
 func (to *Reset) partitions(b *Broker) ([]*engine.Partition, error) {
 	if to.Pattern != nil {
-		return b.matchingPartitions(to.Pattern), nil
+		return b.partitionsToReset(to.Pattern)
 	}
 	t, err := b.Topic([]byte(to.Topic))
 	if err != nil {
@@ -257,7 +285,22 @@ func (to *Reset) partitions(b *Broker) ([]*engine.Partition, error) {
 	return []*engine.Partition{p}, err
 }
 
-func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[uint32]uint64, error) {
+// partitionsToReset returns at least one partition, or an error.
+func (b *Broker) partitionsToReset(p *engine.Pattern) ([]*engine.Partition, error) {
+	if all := b.matchingPartitions(p); len(all) > 0 {
+		return all, nil
+	}
+	for t := range b.Engine().AllTopics() {
+		if p.Matches(t.Name()) && CheckArrived(t) == nil {
+			return nil, problem.LimitReached.With("a reset takes at most %d topics with %d partitions; use a "+
+				"narrower pattern", engine.PatternTopicsMax, engine.PatternPartitionsMax)
+		}
+	}
+	none := problem.UnknownTopic.With("no topic matches %q; only a star is special in a pattern", p.Glob)
+	return nil, &problem.Absent{Err: none, Shard: engine.CatalogueShard}
+}
+
+func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[record.Stream]uint64, error) {
 	topics := engine.SetOf(to.Topic)
 	if to.Pattern != nil {
 		topics = to.Pattern.Set()
@@ -270,7 +313,7 @@ func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[uint32]uint
 	if err != nil {
 		return nil, err
 	}
-	offsets, all := map[uint32]uint64{}, slices.Values(partitions)
+	offsets, all := map[record.Stream]uint64{}, slices.Values(partitions)
 	return offsets, c.writeEach(all, func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
 		if err := l.checkOpen(p); err != nil && to.Pattern == nil { // See commitAll.
 			return nil, 0, err
@@ -290,7 +333,7 @@ func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[uint32]uint
 		if !to.Exact {
 			offset = min(max(offset, p.Floor()), p.Next())
 		}
-		offsets[p.Stream().Partition] = offset
+		offsets[p.Stream()] = offset
 		l.broker.NoteRead([]byte(to.Group), p)
 		return open.batch, 0, offsetError(l.shard.Offsets().Reset(open.batch, p, []byte(to.Group), offset), p)
 	})

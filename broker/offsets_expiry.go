@@ -76,6 +76,12 @@ func (b *Broker) SweepGroups() error {
 	for _, name := range names {
 		expired[name] = b.groups.all()[name]
 	}
+	for name, age := range expired {
+		unused := func(*Loop, *engine.Pattern) bool { return age != nil && age.Load() > groupTicks }
+		if _, err := c.forgetPatterns(name, unused); err != nil {
+			return err
+		}
+	}
 	return c.writeEach(c.allPartitions, func(l *Loop, p *engine.Partition) (last *record.Batch, steps int, err error) {
 		expire := func(name string, _ uint64) {
 			steps++
@@ -106,6 +112,9 @@ func (c *Call) ageGroups() error {
 	})
 	if err != nil {
 		return err
+	}
+	for name := range b.Engine().PatternGroups {
+		ages[name] = before[name]
 	}
 	for name := range ages {
 		if ages[name] == nil {

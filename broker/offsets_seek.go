@@ -3,6 +3,7 @@ package broker
 import (
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/record"
 )
 
 // OffsetsAt returns, for each partition, the offset of the first message at or after timeMs, or the end if there is
@@ -32,7 +33,7 @@ func (c *Call) resetTargets(to *Reset, partitions []*engine.Partition) (map[*eng
 }
 
 // PreviewReset returns the offsets that ResetGroup would set, and changes nothing. The group may have members.
-func (c *Call) PreviewReset(to Reset) (map[uint32]uint64, error) {
+func (c *Call) PreviewReset(to Reset) (map[record.Stream]uint64, error) {
 	partitions, err := find(c, func() ([]*engine.Partition, error) { return to.partitions(c.broker) })
 	if err != nil {
 		return nil, err
@@ -41,7 +42,7 @@ func (c *Call) PreviewReset(to Reset) (map[uint32]uint64, error) {
 	if err != nil {
 		return nil, err
 	}
-	offsets := map[uint32]uint64{}
+	offsets := map[record.Stream]uint64{}
 	for p, offset := range wanted {
 		s := p.Stats()
 		switch {
@@ -50,7 +51,7 @@ func (c *Call) PreviewReset(to Reset) (map[uint32]uint64, error) {
 		case to.Exact && offset > s.Next:
 			return nil, offsetError(engine.ErrOffsetAbove, p)
 		}
-		offsets[p.Stream().Partition] = min(max(offset, s.Floor), s.Next)
+		offsets[p.Stream()] = min(max(offset, s.Floor), s.Next)
 	}
 	return offsets, nil
 }

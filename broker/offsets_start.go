@@ -41,7 +41,12 @@ func (c *Call) StartGroup(to Reset) error {
 }
 
 func (c *Call) startGroup(to *Reset) error {
-	partitions, err := find(c, func() ([]*engine.Partition, error) { return to.partitions(c.broker) })
+	partitions, err := find(c, func() ([]*engine.Partition, error) {
+		if to.Pattern != nil {
+			return c.broker.matchingPartitions(to.Pattern), nil
+		}
+		return to.partitions(c.broker)
+	})
 	if err != nil {
 		return err
 	}
@@ -49,6 +54,9 @@ func (c *Call) startGroup(to *Reset) error {
 	err = c.Visit(partitions, func(p *engine.Partition) { known = known || p.HasGroup(name) })
 	if err != nil || known {
 		return err
+	}
+	if to.Pattern != nil {
+		partitions = c.broker.predatingGroup(to.Group, partitions)
 	}
 	_, err = c.reset(to, partitions)
 	return err

@@ -238,7 +238,7 @@ func (c *Call) moveFloor(p *engine.Partition, to engine.Mark) (messages, bytes u
 		}
 		size := commandBytes
 		// What a move trims was deleted in the old topic, perhaps before the groups came.
-		marks := to.Offset > p.Floor() && t.Partitions() > 1 && t.HasReaders() && l.broker.mayMarkStarts() &&
+		marks := to.Offset > p.Floor() && l.engine.IsRead(t) && l.broker.mayMarkStarts() &&
 			!MoveOf(t.Spec().Configs).Arriving
 		if marks {
 			size += engine.StartsBytesMax

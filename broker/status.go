@@ -226,10 +226,11 @@ func (b *Broker) noSpaceReason(st *Status) string {
 
 // LoopProblems is what only the loops know to be wrong.
 type LoopProblems struct {
-	CommitWait time.Duration        // of the oldest batch that the log has not committed
-	Pipelines  []StoppedPipeline    // of all tokens, by name; see Call.CanSee
-	HandOvers  []HandOver           // of all tokens; only a leader has any
-	FullGroups []*engine.Membership // likewise
+	CommitWait       time.Duration        // of the oldest batch that the log has not committed
+	Pipelines        []StoppedPipeline    // of all tokens, by name; see Call.CanSee
+	HandOvers        []HandOver           // of all tokens; only a leader has any
+	FullGroups       []*engine.Membership // likewise
+	UnstoredPatterns []*engine.Membership // the server has no room for their patterns
 }
 
 // LoopProblems waits for the loops, or until the broker stops. It belongs to no call, so one may give up on it. The
@@ -244,6 +245,7 @@ func (b *Broker) LoopProblems() (t LoopProblems) {
 		t.Pipelines = append(t.Pipelines, part.Pipelines...)
 		t.HandOvers = append(t.HandOvers, part.HandOvers...)
 		t.FullGroups = append(t.FullGroups, part.FullGroups...)
+		t.UnstoredPatterns = append(t.UnstoredPatterns, part.UnstoredPatterns...)
 	}
 	byName := func(a, b StoppedPipeline) int { return cmp.Compare(a.Spec().Name, b.Spec().Name) }
 	slices.SortFunc(t.Pipelines, byName)
@@ -253,6 +255,7 @@ func (b *Broker) LoopProblems() (t LoopProblems) {
 func (l *Loop) trouble() (t LoopProblems) {
 	l.slow.Flush()
 	t.HandOvers, t.FullGroups = l.members.handOvers(), l.members.fullGroups()
+	t.UnstoredPatterns = l.members.withUnstoredPatterns()
 	if waiting := l.batches.inFlight; len(waiting) > 0 {
 		t.CommitWait = time.Duration(netpoll.Now() - waiting[0].submitted)
 	}

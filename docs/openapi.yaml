@@ -2060,9 +2060,13 @@ paths:
       description: |
         Returns 409 `group_active` while the group has HTTP or Kafka members. Responds once all deletions are durable; if it fails
         partway, repeat it. For a token with a prefix, only the offsets and members of its own topics count.
+
+        With `topic`, only members that read that topic are in the way. If the group has others, it also forgets the patterns
+        of former members that match the topic.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/group'
+        - {name: topic, in: query, description: delete only the offsets in this topic, schema: {$ref: '#/components/schemas/Name'}}
       responses:
         '200': {description: Deleted, content: {application/json: {schema: {type: object, required: [ok, deleted], properties: {ok: {type: boolean, x-const: true}, deleted: {type: boolean, description: there was something}}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -2122,8 +2126,10 @@ paths:
             schema:
               type: object
               additionalProperties: false
-              required: [topic, to]
+              description: It needs either `topic` or `pattern`.
+              required: [to]
               properties:
+                pattern: {type: string, description: 'all topics that match and that the token can access; 404 `unknown_topic` if there are none. A star stands for any run of characters'}
                 dry_run: {type: boolean, description: only report the offsets and `lag` that would result; works while the group has members}
                 topic: {$ref: '#/components/schemas/Name'}
                 partition: {type: integer, format: int64, minimum: 0}
@@ -2139,12 +2145,13 @@ paths:
             application/json:
               schema:
                 type: object
-                required: [ok, group, topic, partitions]
+                required: [ok, group, partitions]
                 properties:
                   ok: {type: boolean, x-const: true}
                   group: {type: string}
-                  topic: {type: string}
-                  partitions: {type: array, items: {type: object, required: [partition, committed_offset], properties: {partition: {type: integer, format: int64}, committed_offset: {type: [integer, 'null'], format: int64}, lag: {type: integer, format: int64, description: in a dry run}}}}
+                  topic: {type: string, description: if the request has one}
+                  pattern: {type: string, description: if the request has one}
+                  partitions: {type: array, items: {type: object, required: [partition, committed_offset], properties: {topic: {type: string, description: with a pattern}, partition: {type: integer, format: int64}, committed_offset: {type: [integer, 'null'], format: int64}, lag: {type: integer, format: int64, description: in a dry run}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/groups/{group}/join:
@@ -4614,6 +4621,7 @@ components:
         ok: {type: boolean, x-const: true}
         group: {type: string}
         state: {$ref: '#/components/schemas/GroupState'}
+        patterns: {type: array, items: {type: string}, description: 'those of its present and former members, if the token may read all that they can match'}
         generation: {type: integer, format: int64}
         members:
           type: array

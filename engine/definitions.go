@@ -50,6 +50,8 @@ type Definition struct {
 	Topic      string // which it reads or writes
 	Paused     bool
 	Body       []byte // the kind's own; never empty
+
+	patterns []*StoredPattern // what Body says, if it has a group's patterns
 }
 
 // Definitions is all of them at one moment. It is immutable, and nil until there has been one.
@@ -57,6 +59,8 @@ type Definitions struct {
 	list  []*Definition // by kind and name
 	bytes int           // of the bodies
 	asOf  uint64        // index of the last frame that changed one
+
+	patterns *patternIndex // may be nil
 }
 
 // definitions belongs to the catalogue's loop, or to recovery.
@@ -104,6 +108,15 @@ func (ds *Definitions) with(d *Definition) *Definitions {
 	return &next
 }
 
+// used returns what counts against RunnersMax and definitionsBytesMax. The patterns of groups have their own limits.
+func (ds *Definitions) used() (count, size int) {
+	if ds == nil {
+		return 0, 0
+	}
+	count, size = ds.patternCounts()
+	return len(ds.list) - count, ds.bytes - size
+}
+
 // Runners is how many of the definitions have a runner.
 func (ds *Definitions) Runners() (n int) {
 	for _, d := range ds.All() {
@@ -124,12 +137,12 @@ func (ds *Definitions) Bytes() int64 {
 
 // Admit checks the limits that d would bring nearer. fit is how many runners the server has memory for.
 func (ds *Definitions) Admit(d *Definition, fit int, tenant bool) error {
-	was, is := cmp.Or(ds, &Definitions{}), ds.with(d)
-	switch {
-	case len(is.list) > max(len(was.list), limitFor(tenant, RunnersMax)),
-		is.bytes > max(was.bytes, limitFor(tenant, definitionsBytesMax)):
+	oldCount, oldSize := ds.used()
+	switch count, size := ds.with(d).used(); {
+	case count > max(oldCount, limitFor(tenant, RunnersMax)),
+		size > max(oldSize, limitFor(tenant, definitionsBytesMax)):
 		return ErrDefinitionLimit
-	case len(is.list) > len(was.list) && d.Kind != EpochsKind:
+	case count > oldCount && d.Kind != EpochsKind:
 		return ds.AdmitRunner(fit, tenant)
 	}
 	return nil
@@ -138,8 +151,8 @@ func (ds *Definitions) Admit(d *Definition, fit int, tenant bool) error {
 // AdmitRunner checks that there may be one more runner. The limit holds for new ones only, so a server that was given
 // less memory keeps those that it has.
 func (ds *Definitions) AdmitRunner(fit int, tenant bool) error {
-	switch {
-	case len(ds.All()) >= limitFor(tenant, RunnersMax):
+	switch count, _ := ds.used(); {
+	case count >= limitFor(tenant, RunnersMax):
 		return ErrDefinitionLimit
 	case ds.Runners() >= limitFor(tenant, fit):
 		return fmt.Errorf("the server has memory for %d runners (links, push endpoints and schedules), and tokens "+
@@ -183,10 +196,12 @@ func (d *Definition) appendTo(b []byte) []byte {
 }
 
 func readDefinition(r *codec.Reader) *Definition {
-	return &Definition{
+	d := &Definition{
 		Kind: string(r.Prefixed()), Name: string(r.Prefixed()), Topic: string(r.Prefixed()),
 		Body: slices.Clone(r.Prefixed()), Paused: r.Bool(),
 	}
+	r.Require(d.readPatterns())
+	return d
 }
 
 // applyDefinition depends on no earlier command, so a repair may take any of them out.
@@ -201,6 +216,9 @@ func (e *Engine) applyDefinition(sec section) error {
 	}
 	next := e.Definitions().with(d)
 	next.asOf, e.definitions.pending = sec.index, nil
+	if _, has := d.patternsKey(); has {
+		next.countPatterns()
+	}
 	e.definitions.now.Store(next)
 	return nil
 }
@@ -233,6 +251,7 @@ func restoreDefinitions(e *Engine, r *codec.Reader) error {
 	if r.Failed() {
 		return fmt.Errorf("definitions: %w", record.ErrMalformed)
 	}
+	ds.countPatterns()
 	e.definitions.now.Store(ds)
 	e.definitions.skipTo = ds.asOf
 	return nil

@@ -61,6 +61,7 @@ const (
 // membersCommand is a command about a group's members.
 type membersCommand struct {
 	kind         uint8
+	even         bool // see assignEvenly
 	group        string
 	sessionMs    uint32   // join
 	acknowledged uint64   // acknowledge
@@ -290,6 +291,7 @@ func (g *Memberships) Refresh(open Opener, m *Membership) (Change, error) {
 
 // change puts a command into a batch. old is the group that it was decided by.
 func (g *Memberships) change(open Opener, old *Membership, c *membersCommand) (Change, error) {
+	c.even = g.spreads(old, c)
 	body := c.appendTo(nil)
 	b, err := open(len(body))
 	if err != nil {
@@ -359,7 +361,10 @@ func (c *membersCommand) appendTo(dst []byte) []byte {
 	dst = append(dst, c.kind, byte(len(c.group)))
 	dst = le.AppendUint16(dst, uint16(len(c.members)))
 	dst = le.AppendUint16(dst, uint16(len(c.topics)))
-	dst = le.AppendUint16(dst, 0)
+	dst = append(dst, 0, 0)
+	if c.even {
+		dst[len(dst)-2] = 1
+	}
 	dst = le.AppendUint32(dst, c.sessionMs)
 	dst = le.AppendUint32(dst, 0)
 	dst = le.AppendUint64(dst, c.acknowledged)
@@ -388,7 +393,9 @@ func readMembers(b []byte) (c membersCommand, err error) {
 	size := head.Uint8()
 	members := head.Uint16()
 	topics := head.Uint16()
-	zero := uint32(head.Uint16())
+	flags := head.Uint16()
+	c.even = flags&1 != 0
+	zero := uint32(flags &^ 1)
 	c.sessionMs = head.Uint32()
 	zero |= head.Uint32()
 	c.acknowledged = head.Uint64()

@@ -46,9 +46,12 @@ func (e *Engine) applyMembers(sec section) error {
 	if err != nil {
 		return fmt.Errorf("group %q: %w: %w", c.group, err, ErrDiverged)
 	}
-	if c.kind == membersMatched { // A topic that comes or goes must not move the others.
+	switch onlyNew := c.kind == membersMatched; { // A topic that comes or goes must not move the others.
+	case c.even && next.HasPatterns():
+		next.assignEvenly(onlyNew)
+	case onlyNew:
 		next.assignNew()
-	} else {
+	default:
 		next.assign()
 	}
 	g.put(next)

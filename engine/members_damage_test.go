@@ -104,7 +104,7 @@ func TestGroupCommandsThatDoNotFollow(t *testing.T) {
 	}
 	good := join.appendTo(nil)
 	long := bytes.Clone(good)
-	long[6] = 1
+	long[6] = 2
 	for name, f := range map[string]struct {
 		typ    record.SectionType
 		stream record.Stream

@@ -101,6 +101,7 @@ type Memberships struct {
 	memory atomic.Int64 // their part of Engine.GroupBytes
 
 	hadPatterns atomic.Bool // see Engine.PatternsInUse
+	maySpread   func() bool // see Engine.SpreadTopicsIf
 }
 
 type pendingChange struct {

@@ -24,7 +24,8 @@ const (
 	lostWriter = "lost:"
 
 	// startWriter, and a group's name: its position stands for the offset of a group that has committed only in other
-	// partitions of the topic. Those are on other shards, so the leader logs it: see MarkStarts and MarkEnd.
+	// partitions of the topic, or only has a pattern that matches. Other shards know that, so the leader logs it: see
+	// MarkStarts and MarkEnd.
 	startWriter = "start:"
 )
 
@@ -51,7 +52,7 @@ func (p *Partition) Loss(group string) Loss {
 }
 
 // ReadsFrom returns the first offset that a group has yet to read, which may be below the floor. That is its committed
-// offset or, if it has committed only in other partitions, its start. False: it has neither.
+// offset or, if it has none in this partition, its start. False: it has neither.
 func (p *Partition) ReadsFrom(group string) (uint64, bool) {
 	if g := p.groups[group]; g != nil && g.applied {
 		return g.committed, true
@@ -61,7 +62,7 @@ func (p *Partition) ReadsFrom(group string) (uint64, bool) {
 		return 0, false
 	}
 	t := p.owner.engine.catalogue.get(p.stream.Topic)
-	return start, t != nil && t.ReadBy(group)
+	return start, t != nil && p.owner.engine.Reads(group, t)
 }
 
 // Start is ReadsFrom for a group that has no offset in the partition. It allocates nothing while no group has a start.
@@ -72,10 +73,11 @@ func (p *Partition) Start(group []byte) (uint64, bool) {
 	return p.ReadsFrom(string(group))
 }
 
-// EachUncommitted calls visit for the groups that have committed in other partitions of t, but not in p. They are its
-// PartialReaders, and those that were among them when p's floor moved.
+// EachUncommitted calls visit for the groups that read t, but have not committed in p. They are those of
+// MayLackOffsets, and those that were among them when p's floor moved.
 func (p *Partition) EachUncommitted(t *Topic, visit func(group string)) {
-	partial := t.PartialReaders()
+	e := p.owner.engine
+	partial := e.MayLackOffsets(t)
 	for _, group := range partial {
 		if !p.hasOffset(group) {
 			visit(group)
@@ -83,7 +85,7 @@ func (p *Partition) EachUncommitted(t *Topic, visit func(group string)) {
 	}
 	for w := range p.WritersWith(startWriter) {
 		group := w.Name[len(startWriter):]
-		if _, visited := slices.BinarySearch(partial, group); !visited && !p.hasOffset(group) && t.ReadBy(group) {
+		if !slices.Contains(partial, group) && !p.hasOffset(group) && e.Reads(group, t) {
 			visit(group)
 		}
 	}
@@ -224,7 +226,7 @@ func (p *Partition) EachStart(visit func(group string, offset uint64)) {
 // loseToGap makes a gap, and counts it for the groups that had yet to read it.
 func (v *Salvager) loseToGap(p *Partition, g Gap) {
 	v.addGap(p.stream, g)
-	for _, group := range v.TopicByID(p.stream.Topic).PartialReaders() {
+	for _, group := range v.MayLackOffsets(v.TopicByID(p.stream.Topic)) {
 		if _, reads := p.ReadsFrom(group); !reads {
 			p.putWriter(Writer{startWriter + group, strconv.FormatUint(p.Floor(), 10), p.owner.timeMs})
 		}
@@ -244,8 +246,8 @@ func (v *Salvager) loseToGap(p *Partition, g Gap) {
 const StartsBytesMax = 2 * partialReadersMax * (NameBytesMax + 64)
 
 // MarkStarts must precede CutBefore for losses to be counted where a group has not committed yet. With commands in b,
-// it gives the topic's PartialReaders a start at the present floor, and deletes the starts that are of no use any more.
-// It returns the number of commands.
+// it gives the groups of MayLackOffsets a start at the present floor, and deletes the starts that are of no use any
+// more. It returns the number of commands.
 func (fl *Floors) MarkStarts(b *record.Batch, t *Topic, p *Partition) (commands int) {
 	fl.shard.mustOwnSealed(p)
 	remove := func(name string) {
@@ -259,12 +261,12 @@ func (fl *Floors) MarkStarts(b *record.Batch, t *Topic, p *Partition) (commands 
 		count++
 		if group := w.Name[len(startWriter):]; p.hasOffset(group) {
 			remove(w.Name)
-		} else if !t.ReadBy(group) {
+		} else if !fl.shard.engine.Reads(group, t) {
 			remove(lostWriter + group)
 			remove(w.Name)
 		}
 	}
-	for _, group := range t.PartialReaders() {
+	for _, group := range fl.shard.engine.MayLackOffsets(t) {
 		if p.groups[group] != nil || count >= partialReadersMax {
 			continue
 		}

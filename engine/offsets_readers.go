@@ -13,6 +13,9 @@ type topicReaders struct {
 
 	partial   []string // see PartialReaders; it is replaced, never changed
 	partialOf int      // the number of partitions for which partial holds; 0: it is out of date
+
+	matched     []string // see patternReaders; it is replaced, never changed
+	matchedAsOf uint64   // that of the patternIndex for which matched holds
 }
 
 // countReader notes that a group has got its first offset in p (1), or that it has none any more (-1).
@@ -51,6 +54,28 @@ func (t *Topic) ReadBy(group string) bool {
 	t.readers.mu.Lock()
 	defer t.readers.mu.Unlock()
 	return t.readers.commits[group] > 0
+}
+
+// IsRead reports whether any group has committed in t, or has a stored pattern that matches. Any goroutine may ask.
+func (e *Engine) IsRead(t *Topic) bool { return t.HasReaders() || len(e.patternReaders(t)) > 0 }
+
+// Reads reports whether a group has committed in t, or has a stored pattern that matches. Any goroutine may ask.
+func (e *Engine) Reads(group string, t *Topic) bool { return t.ReadBy(group) || e.MatchedBy(t, group) }
+
+// MayLackOffsets returns the groups that read t, but perhaps have no offset in some partition: its PartialReaders, and
+// then the groups with a pattern. The list must not be changed. Any goroutine may ask.
+func (e *Engine) MayLackOffsets(t *Topic) []string {
+	partial, matched := t.PartialReaders(), e.patternReaders(t)
+	if len(partial) == 0 {
+		return matched
+	}
+	all := slices.Clip(partial)
+	for _, group := range matched {
+		if _, has := slices.BinarySearch(partial, group); !has {
+			all = append(all, group)
+		}
+	}
+	return all
 }
 
 // PartialReaders returns the groups that have committed in some partitions of the topic but not in all: the first

@@ -180,6 +180,7 @@ type groupAnswer struct {
 	OK         ok               `json:"ok"`
 	Group      string           `json:"group"`
 	State      string           `json:"state"`
+	Patterns   []string         `json:"patterns,omitempty"`
 	Generation *uint64          `json:"generation,omitempty"`
 	Members    []groupMember    `json:"members"`
 	Partitions []groupPartition `json:"partitions"`
@@ -215,6 +216,7 @@ func DescribeGroup(r *Request) (any, error) {
 	}
 	a := groupAnswer{
 		Group: group, State: stateEmpty, Members: []groupMember{}, Partitions: []groupPartition{}, role: r.role(),
+		Patterns: r.PatternsOf(group),
 	}
 	owners, generation := map[place]string{}, uint64(0)
 	sharesLeft, topicsLeft := groupSharesMax, groupSharesMax
@@ -234,7 +236,7 @@ func DescribeGroup(r *Request) (any, error) {
 		}
 		a.Members = append(a.Members, groupMember{m.ID, m.SessionMs, topics, m.Pattern, s})
 	})
-	if len(a.Members) == 0 && first.total == 0 {
+	if len(a.Members) == 0 && first.total == 0 && len(a.Patterns) == 0 {
 		return nil, problem.UnknownGroup.With("group %q has no committed offsets and no members", group)
 	}
 	slices.SortStableFunc(a.Members, func(a, b groupMember) int {
@@ -268,19 +270,28 @@ func byPlace(a, b broker.Position) int {
 		cmp.Compare(a.Partition.Stream().Partition, b.Partition.Stream().Partition))
 }
 
-// DeleteGroup forgets all that a group has committed in the topics that the token reaches.
+// DeleteGroup forgets all that a group has committed in one topic, or in those that the token reaches.
 func DeleteGroup(r *Request) (any, error) {
 	type answer struct {
 		OK      ok   `json:"ok"`
 		Deleted bool `json:"deleted"`
 	}
+	if topic, has := r.Query["topic"]; has {
+		if err := r.CheckTopic([]byte(topic)); err != nil {
+			return nil, err
+		}
+		found, err := r.DeleteTopicOffsets(r.Path["group"], topic)
+		return answer{Deleted: found}, err
+	}
 	found, err := r.DeleteGroup(r.Path["group"])
 	return answer{Deleted: found}, err
 }
 
-// ResetGroup sets a group's committed offset in one partition of a topic, or in all. A dry run only reports the result.
+// ResetGroup sets a group's committed offset in one partition of a topic, in all, or in all topics of a pattern. A dry
+// run only reports the result.
 func ResetGroup(r *Request) (any, error) {
 	type partition struct {
+		Topic     string  `json:"topic,omitempty"` // with a pattern
 		Partition uint32  `json:"partition"`
 		Committed *uint64 `json:"committed_offset"`
 		Lag       *uint64 `json:"lag,omitempty"` // of a dry run
@@ -288,7 +299,8 @@ func ResetGroup(r *Request) (any, error) {
 	type answer struct {
 		OK         ok          `json:"ok"`
 		Group      string      `json:"group"`
-		Topic      string      `json:"topic"`
+		Topic      string      `json:"topic,omitempty"`
+		Pattern    string      `json:"pattern,omitempty"`
 		Partitions []partition `json:"partitions"`
 	}
 	to, dry, err := readReset(r)
@@ -300,20 +312,33 @@ func ResetGroup(r *Request) (any, error) {
 		reset = r.PreviewReset
 	}
 	offsets, err := reset(to)
-	a := answer{Group: to.Group, Topic: to.Topic}
-	for _, n := range slices.Sorted(maps.Keys(offsets)) {
-		row := partition{Partition: n, Committed: r.committed(offsets[n])}
-		if p, gone := r.Server.Broker.Partition([]byte(to.Topic), n); dry && gone == nil {
-			row.Lag = new((&broker.Position{Partition: p, Committed: offsets[n]}).Lag())
+	a := answer{Group: to.Group, Topic: to.Topic, Partitions: []partition{}}
+	if to.Pattern != nil {
+		a.Pattern = to.Pattern.Glob
+	}
+	for s, offset := range offsets {
+		row, t := partition{Partition: s.Partition, Committed: r.committed(offset)}, r.Engine.TopicByID(s.Topic)
+		if to.Pattern != nil {
+			if t == nil {
+				continue
+			}
+			row.Topic = t.Name()
+		}
+		if dry && t != nil {
+			row.Lag = new((&broker.Position{Partition: t.Partition(s.Partition), Committed: offset}).Lag())
 		}
 		a.Partitions = append(a.Partitions, row)
 	}
+	slices.SortFunc(a.Partitions, func(a, b partition) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
 	return a, err
 }
 
 func readReset(r *Request) (to broker.Reset, dry bool, err error) {
 	var q struct {
 		Topic     string          `json:"topic"`
+		Pattern   *string         `json:"pattern"`
 		Partition *uint32         `json:"partition"`
 		To        json.RawMessage `json:"to"`
 		DryRun    bool            `json:"dry_run"`
@@ -339,5 +364,12 @@ func readReset(r *Request) (to broker.Reset, dry bool, err error) {
 	default:
 		to.TimeMs = at.TimeMs
 	}
-	return to, q.DryRun, r.CheckTopic([]byte(q.Topic))
+	if q.Pattern == nil {
+		return to, q.DryRun, r.CheckTopic([]byte(q.Topic))
+	}
+	if q.Topic != "" || q.Partition != nil {
+		return to, false, problem.BadJSON.With("pattern takes the place of topic and partition")
+	}
+	to.Pattern, err = r.Pattern(*q.Pattern)
+	return to, q.DryRun, err
 }

@@ -185,6 +185,7 @@ func (r *Request) localReport(routes func(context.Context) []health.Problem) (re
 		r.addPipelines(own, loops.Pipelines)
 		r.addHandOvers(own, loops.HandOvers)
 		r.addFullGroups(own, loops.FullGroups)
+		r.addUnstoredPatterns(own, loops.UnstoredPatterns)
 		if lists, done := awaitLosses(); lists || !done { // the check before has to do if this one takes long
 			r.addLosses(own)
 			r.addPipelineWarnings(own)

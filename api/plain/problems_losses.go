@@ -75,7 +75,8 @@ func (r *Request) addLosses(l *health.List) {
 				Reason: fmt.Sprintf("the group %s has lost messages of the topic %s that it had not read: %d in all",
 					g.Group, g.Topic, g.Lost),
 				Advice: "ayder group describe shows the partitions; start or add consumers, keep messages longer " +
-					"(ayder topic retention), or delete the group if nobody needs it",
+					"(ayder topic retention), or delete the group if nobody needs it; if it no longer reads this " +
+					"topic, delete only those offsets (ayder group delete GROUP --topic " + g.Topic + ")",
 			})
 		case broker.IsRecentLoss(g.UnreadAtMs, nowMs):
 			l.Add(health.Problem{

@@ -10,9 +10,8 @@ import (
 	"ayder/internal/health"
 )
 
-// addFullGroups tells a token that may speak for one of the members with a pattern. It gives no number, which might
-// count the topics of the others.
-func (r *Request) addFullGroups(l *health.List, all []*engine.Membership) {
+// patternGroups returns the names of the groups in which the token may speak for one of the members with a pattern.
+func (r *Request) patternGroups(all []*engine.Membership) []string {
 	var names []string
 	for _, g := range all {
 		reader := r.InGroup([]byte(g.Name()))
@@ -22,7 +21,23 @@ func (r *Request) addFullGroups(l *health.List, all []*engine.Membership) {
 		}
 	}
 	slices.Sort(names)
-	for _, name := range slices.Compact(names) {
+	return slices.Compact(names)
+}
+
+func (r *Request) addUnstoredPatterns(l *health.List, all []*engine.Membership) {
+	for _, name := range r.patternGroups(all) {
+		l.Add(health.Problem{
+			Kind: health.GroupFull, Subject: name,
+			Reason: fmt.Sprintf("the server has no room to store the pattern of the group %s, so it counts no losses "+
+				"in topics where that group has not committed yet", name),
+			Advice: "delete groups with patterns that nobody needs, and restart a member",
+		})
+	}
+}
+
+// addFullGroups gives no number, which might count the topics of other tokens.
+func (r *Request) addFullGroups(l *health.List, all []*engine.Membership) {
+	for _, name := range r.patternGroups(all) {
 		l.Add(health.Problem{
 			Kind: health.GroupFull, Subject: name,
 			Reason: fmt.Sprintf("the group %s has no room for some topics that its pattern matches", name),

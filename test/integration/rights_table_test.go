@@ -118,6 +118,8 @@ var httpRights = []expectation{
 	route("read", `GET /broker/groups/{group}`),
 	route("admin", `POST /broker/groups/{group}/reset {"topic":"{topic}","to":"earliest"}`),
 	route("admin", `POST /broker/groups/{group}/reset {"topic":"{topic}","to":"earliest","dry_run":true}`),
+	route("admin", `POST /broker/groups/{group}/reset {"pattern":"{topic}*","to":"earliest"}`),
+	route("admin", `DELETE /broker/groups/{group}?topic={topic}`),
 	route("admin", `DELETE /broker/groups/{group}`),
 
 	route("read", `POST `+queueRoute+`/take?lease_ms=3600000`),

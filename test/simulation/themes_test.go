@@ -92,7 +92,7 @@ var themes = []theme{
 	{
 		name: "groups", nodes: []int{1, 1, 1, 3},
 		subject: "members rebalances",
-		work:    "members rebalances patterns kafka-readers bursts background compressed",
+		work:    "members rebalances patterns absent-groups kafka-readers bursts background compressed",
 		faults:  "kill stop reset freeze transfer checkpoint grow client-kill client-freeze",
 	},
 	anything, catchingUp, handOvers, restores,

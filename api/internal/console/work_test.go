@@ -150,6 +150,23 @@ func TestGroups(t *testing.T) {
 	post(t, s, "/broker/delete-before", `{"topic":"bills","partition":1,"before_offset":5}`)
 	p.view("#/groups/late")
 	p.column("Lag per partition", 6, "3 0")
+
+	post(t, s, "/broker/topics", `{"name":"more","partitions":1}`)
+	post(t, s, "/broker/topics/more/produce", "1")
+	post(t, s, "/broker/groups/late/join", `{"member":"m","pattern":"mo*"}`)
+	post(t, s, "/broker/groups/late/leave", `{"member":"m"}`)
+	p.sees("more")
+	p.press("Remove a topic")
+	p.fill("Topic", "bills")
+	p.sees("offsets in this topic will be forgotten")
+	p.press("Delete its offsets")
+	p.column("Lag per partition", 4, "1")
+	p.press("Reset offsets")
+	p.fill("Topic", "mo*")
+	p.fill("Reset to", "latest")
+	p.sees("The group will skip 1 message.")
+	p.press("Reset")
+	p.column("Lag per partition", 4, "0")
 	p.mustBeClean()
 }
 

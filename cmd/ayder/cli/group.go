@@ -3,6 +3,7 @@ package cli
 import (
 	"encoding/json"
 	"net/http"
+	"net/url"
 	"strconv"
 
 	"github.com/spf13/pflag"
@@ -21,10 +22,13 @@ var groupCommands = []command{
 		help: "Move a group's committed offset forward",
 	},
 	{
-		name: "group reset", args: "GROUP TOPIC", count: [2]int{2, 2}, build: groupReset,
+		name: "group reset", args: "GROUP TOPIC", count: [2]int{1, 2}, build: groupReset,
 		help: "Reset a group's committed offsets, forward or backward",
 	},
-	{name: "group delete", args: "GROUP", count: [2]int{1, 1}, help: "Delete a group", build: groupDelete},
+	{
+		name: "group delete", args: "GROUP", count: [2]int{1, 1}, build: groupDelete,
+		help: "Delete a group, or its offsets in one topic",
+	},
 }
 
 var groupList = listing{view: view{"groups", "group state members partitions lag lost topics"}, key: "group"}.build
@@ -32,7 +36,7 @@ var groupList = listing{view: view{"groups", "group state members partitions lag
 func groupDescribe(*pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, args []string) error {
 		return s.show("/broker/groups/"+segment(args[0]),
-			view{"", "group state generation lag lost at_risk"},
+			view{"", "group state patterns generation lag lost at_risk"},
 			view{"partitions", "topic partition committed_offset next_offset lag lost at_risk member"},
 			view{"members", "member session_ms topics pattern"})
 	}
@@ -59,12 +63,25 @@ func groupCommit(*pflag.FlagSet) func(*session, []string) error {
 func groupReset(f *pflag.FlagSet) func(*session, []string) error {
 	partition := f.Uint32("partition", 0, "only this partition")
 	to := f.String("to", "", "earliest, latest, an offset, "+units.TimeForms+" (required)")
+	pattern := f.String("pattern", "", "instead of TOPIC, all topics that match; a star stands for any characters")
+	dryRun := f.Bool("dry-run", false, "only show the offsets and the lag that would result")
 	return func(s *session, args []string) error {
+		if f.Changed("pattern") == (len(args) == 2) {
+			return usagef("give either TOPIC or --pattern")
+		}
 		target, err := s.resetTarget(*to)
 		if err != nil {
 			return err
 		}
-		command := map[string]any{"topic": args[1], "to": target}
+		command, columns := map[string]any{"to": target}, "partition committed_offset"
+		if len(args) == 2 {
+			command["topic"] = args[1]
+		} else {
+			command["pattern"], columns = *pattern, "topic "+columns
+		}
+		if *dryRun {
+			command["dry_run"], columns = true, columns+" lag"
+		}
 		if f.Changed("partition") {
 			command["partition"] = *partition
 		}
@@ -83,7 +100,7 @@ func groupReset(f *pflag.FlagSet) func(*session, []string) error {
 		if s.quiet && s.tables {
 			return nil
 		}
-		return s.showAnswer(body, view{"partitions", "partition committed_offset"})
+		return s.showAnswer(body, view{"partitions", columns})
 	}
 }
 
@@ -120,10 +137,14 @@ func (s *session) resetTarget(to string) (any, error) {
 	return nil, usagef("--to %q is not earliest, latest, an offset, %s", to, units.TimeForms)
 }
 
-func groupDelete(*pflag.FlagSet) func(*session, []string) error {
+func groupDelete(f *pflag.FlagSet) func(*session, []string) error {
+	topic := f.String("topic", "", "delete only the offsets in this topic; the group may go on reading others")
 	return func(s *session, args []string) error {
 		var answer struct{ Deleted bool }
 		q := call{method: http.MethodDelete, path: "/broker/groups/" + segment(args[0])}
+		if f.Changed("topic") {
+			q.query = url.Values{"topic": {*topic}}
+		}
 		body, header, err := s.client.do(s.ctx, q)
 		if err != nil || (s.quiet && s.tables) {
 			return err

@@ -8,7 +8,7 @@ import { button, crumb, head, link, panel, Tile, tileRow } from './parts.js';
 import { TimeChart } from './chart.js';
 import { noteLag } from './lag.js';
 import { search } from './search.js';
-import { membersBlock, position, reset } from './reset.js';
+import { membersBlock, position, removeTopic, reset } from './reset.js';
 import { count, duration, isTime, plural, rate, sum } from './format.js';
 
 const paceMs = 30000; // over which the pace of reading is measured
@@ -25,14 +25,20 @@ export async function showGroup({ main, signal, say }, name) {
     reads = [];
     await refresh().catch(() => {}); // the next poll tells
   });
+  const removeButton = button('Remove a topic', async () => {
+    if (!await removeTopic(group)) return;
+    say('Its offsets in that topic are deleted.');
+    reads = [];
+    await refresh().catch(() => {}); // the next poll tells
+  });
   const deleteButton = button('Delete', () => remove(group, say), 'danger');
-  resetButton.disabled = deleteButton.disabled = true;
-  main.append(crumb('Groups', '#/groups'), head(name, resetButton, deleteButton), notice.node, tileRow(tiles),
+  resetButton.disabled = removeButton.disabled = deleteButton.disabled = true;
+  main.append(crumb('Groups', '#/groups'), head(name, resetButton, removeButton, deleteButton), notice.node, tileRow(tiles),
     panel('Lag since this tab was opened', chart.node), panel('Partitions, the worst first', partitions.node), panel('Members', members.node));
 
   async function refresh() {
     group = await get(address`/broker/groups/${name}`, { query: { whole_topics: 1 }, signal });
-    resetButton.disabled = !group.partitions.length;
+    resetButton.disabled = removeButton.disabled = !group.partitions.length;
     deleteButton.disabled = false;
     const worstFirst = group.partitions.toSorted((a, b) => b.lag - a.lag), worst = worstFirst[0];
     const course = noteLag(group);

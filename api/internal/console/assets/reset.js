@@ -1,7 +1,7 @@
 // Resetting a group's offsets, with a preview of what it would read again or skip.
 
 import { h, field, select, Table } from './dom.js';
-import { address, get, post } from './api.js';
+import { address, call, get, post } from './api.js';
 import { form } from './dialog.js';
 import { reveal, timeInput } from './parts.js';
 import { count, localTime, plural, sum } from './format.js';
@@ -16,7 +16,7 @@ export function membersBlock({ members }) {
 
 export function reset(group) {
   const path = address`/broker/groups/${group.group}`;
-  const topic = select({}, [...new Set(group.partitions.map((p) => p.topic))]);
+  const topic = select({}, [...new Set([...group.partitions.map((p) => p.topic), ...group.patterns ?? []])]);
   const partition = h('input', { type: 'number', min: 0, max: 1023, placeholder: 'all' });
   const to = select({}, [['earliest', 'the earliest message'], ['latest', 'the end'], ['time', 'a time'], ['offset', 'an offset']]);
   const time = timeInput(), offset = h('input', { type: 'number', min: 0, value: 0, required: true });
@@ -25,11 +25,13 @@ export function reset(group) {
     title: 'Reset offsets', action: 'Reset', danger: true,
     content: [h('div', { class: 'row' }, field('Topic', topic), field('Partition', partition)), field('Reset to', to), field('Time', time), field('Offset', offset)],
     async cost(signal) {
+      const isPattern = topic.value.includes('*');
+      reveal(partition, !isPattern);
       reveal(time, to.value === 'time');
       reveal(offset, to.value === 'offset');
       if (to.value === 'time' && !time.value) throw new Error('Choose a time.');
       const place = { time: { ts_ms: Math.max(0, new Date(time.value).getTime()) }, offset: { offset: Number(offset.value) } }[to.value] ?? to.value;
-      const plan = { topic: topic.value, partition: partition.value ? Number(partition.value) : undefined, to: place };
+      const plan = isPattern ? { pattern: topic.value, to: place } : { topic: topic.value, partition: partition.value ? Number(partition.value) : undefined, to: place };
       const [now, then] = await Promise.all([
         get(path, { query: { whole_topics: 1 }, signal }), post(`${path}/reset`, { ...plan, dry_run: true }, { safe: true, signal })]);
       const moving = place === 'latest' && 'It also skips what arrives before you confirm.';
@@ -39,24 +41,43 @@ export function reset(group) {
   });
 }
 
+// removeTopic deletes a group's offsets in one topic, which works while its members read others.
+export function removeTopic(group) {
+  const topic = select({}, [...new Set(group.partitions.map((p) => p.topic))]);
+  return form({
+    title: 'Remove a topic from the group', action: 'Delete its offsets', danger: true,
+    content: [field('Topic', topic)],
+    async cost() {
+      const partitions = group.partitions.filter((p) => p.topic === topic.value);
+      const read = sum(partitions, (p) => position(p) - p.earliest_offset);
+      const says = partitions.some((p) => p.member) ? 'A member reads this topic. Stop that first.'
+        : `The group's offsets in this topic will be forgotten. If it reads the topic again, it repeats ${plural(read, 'message')}.`;
+      return { says: [says], plan: { topic: topic.value } };
+    },
+    submit: (query) => call('DELETE', address`/broker/groups/${group.group}`, { query }),
+  });
+}
+
 function preview(now, then) {
-  const before = new Map(now.partitions.filter((p) => p.topic === then.topic).map((p) => [p.partition, p]));
+  const place = (p) => `${p.topic ?? then.topic}/${p.partition}`;
+  const before = new Map(now.partitions.map((p) => [place(p), p]));
   // The two offsets are counted alike. Lags are not: messages may have come between the two answers.
-  const rows = then.partitions.filter((p) => before.has(p.partition)).map((p) => {
-    const was = before.get(p.partition);
+  const rows = then.partitions.filter((p) => before.has(place(p))).map((p) => {
+    const was = before.get(place(p));
     const both = was.committed_offset !== null && p.committed_offset !== null && was.committed_offset >= was.earliest_offset;
     return { ...p, was: was.committed_offset, back: both ? was.committed_offset - p.committed_offset : p.lag - was.lag };
   });
   const again = sum(rows, (p) => Math.max(0, p.back)), skipped = sum(rows, (p) => Math.max(0, -p.back));
   const offset = (n) => (n === null ? 'nothing' : count(n));
   const table = new Table('Offsets before and after', [
-    { name: 'Partition', text: (p) => `${then.topic}/${p.partition}` },
+    { name: 'Partition', text: place },
     { name: 'Now', num: true, text: (p) => offset(p.was) },
     { name: 'After', num: true, text: (p) => offset(p.committed_offset) },
     { name: 'Lag after', num: true, text: (p) => count(p.lag) },
-  ], (p) => p.partition);
+  ], place);
   table.most = 8;
   table.update(rows);
   const effects = [again && `read ${plural(again, 'message')} again`, skipped && `skip ${plural(skipped, 'message')}`].filter(Boolean);
-  return [effects.length ? `The group will ${effects.join(' and ')}.` : 'The group stays where it is.', table.node];
+  const partial = then.pattern && now.truncated && 'This counts only the first partitions, but all that match are reset.';
+  return [effects.length ? `The group will ${effects.join(' and ')}.` : 'The group stays where it is.', partial, table.node];
 }
