@@ -6,9 +6,11 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"ayder/aof"
 	"ayder/api/wire"
 	"ayder/test/testkit"
 )
@@ -100,6 +102,25 @@ func TestRetentionWaitsForAnExport(t *testing.T) {
 		}
 		waitFor(t, "retention goes on", func() bool { return f.floorOf("t", 1) > 6 })
 	}
+}
+
+// Producers are refused by then, so the topic would never reach the size at which the export is given up.
+func TestRetentionDoesNotWaitForAnExportOnAFullDisk(t *testing.T) {
+	var shortage atomic.Uint32
+	f := newFixture(t, "auto", func(o *settings) {
+		o.RetentionNs = int64(5 * time.Millisecond)
+		o.Shortage = func() aof.Shortage { return aof.Shortage(shortage.Load()) }
+	})
+	waiting := func() string { return f.metric("ayder_retention_waiting_partitions")[""] }
+	f.create(2)
+	f.putLarge(1, 20)
+	free := f.occupyRenderer()
+	defer free()
+	f.askForPages(get(exportPaths[0] + "&compress=gzip")).begins(wire.LinesType)
+	f.expect(200, "POST", "/broker/retention", `{"topic":"t","max_bytes":262144}`)
+	waitFor(t, "retention waits", func() bool { return waiting() == "1" })
+	shortage.Store(uint32(aof.NoData))
+	waitFor(t, "retention goes on", func() bool { return f.floorOf("t", 1) > 10 && waiting() == "0" })
 }
 
 func TestAFollowerForwardsTheExportOfATopicThatRetentionTrims(t *testing.T) {

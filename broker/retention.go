@@ -52,6 +52,9 @@ func (r *retention) retain(now int64) {
 	} else if r.mayRest() {
 		pause *= retentionRest
 	}
+	if l.index == 0 {
+		l.counters.RetentionWaiting.Store(int64(l.engine.RetentionWaiting()))
+	}
 	l.SetTimer(&r.timer, now+pause, r.retain)
 }
 
@@ -88,6 +91,7 @@ func (r *retention) retainSome() (done bool) {
 	}
 	_, leadMs := l.broker.clock.nowAndLead()
 	l.shard.Floors().SetLead(leadMs)
+	l.shard.Floors().SetDiskFull(l.broker.shortage() != aof.NoShortage)
 	l.shard.Floors().SetMarksStarts(l.broker.mayMarkStarts())
 	_, done = l.shard.Floors().Retain(c.batch, retentionCommands)
 	l.net.WakeAt(l.net.Now()) // the next turn submits it

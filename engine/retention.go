@@ -293,6 +293,9 @@ func (fl *Floors) retainTopic(b *record.Batch, t *Topic, now uint64, h holdsSumm
 		}
 		due := p.index.expired(policy, p.Next(), now, fl.leadMs, fl.written)
 		offset = max(offset, fl.shard.engine.pins.decide(p, due, func() uint64 {
+			if fl.diskFull {
+				return due
+			}
 			if !measured {
 				mayGrow, measured = fl.shard.engine.mayGrowForPins(t), true
 			}

@@ -21,6 +21,7 @@ type Floors struct {
 	excesses map[*Partition]excess
 	cursor   uint32 // id of the last topic that Retain looked at
 
+	diskFull    bool // see SetDiskFull
 	marksStarts bool // see SetMarksStarts
 	starts      int  // commands of MarkStarts in this call of Retain
 }

@@ -70,3 +70,29 @@ func TestAPinLearnsOfAFloorInFlight(t *testing.T) {
 		t.Errorf("the pin was told %d while the floor is %d", floor, p.Floor())
 	}
 }
+
+// Else the export of a pattern could keep that much in each of thousands of small topics.
+func TestPinnedTopicsShareWhatTheyMayKeepBeyondTwiceTheirLimits(t *testing.T) {
+	const size, topics = 512 << 10, 4
+	w := newWorld(t, Config{})
+	w.retention(RetentionUpdate{Scope: EveryTopic, SetMaxBytes: true, Policy: Policy{MaxBytes: size}})
+	var all []*Partition
+	for n := range topics {
+		p := w.topic(strings.Repeat("t", n+1), 1).Partition(0)
+		w.e.Pin(p, 0)
+		w.produceEach(p, 4, size)
+		all = append(all, p)
+	}
+	w.wantFloorAfterRetention(all[0], 0, 0)
+	var kept uint64
+	for _, p := range all {
+		w.produceEach(p, pinnedBytesMin/size/3, size)
+	}
+	w.retain()
+	for _, p := range all {
+		kept += p.Bytes()
+	}
+	if kept > pinnedBytesMin+2*topics*size {
+		t.Errorf("the topics have %d MiB", kept>>20)
+	}
+}

@@ -45,6 +45,8 @@ type Counters struct {
 	Held    atomic.Int64 // requests that wait for a leader, or for a write that they must see
 	Series  atomic.Int64 // series of polls
 
+	RetentionWaiting atomic.Int64 // partitions in which retention waits for an export; the first loop counts all
+
 	// requests counts answers, route-major: route*statusKinds + kind of status.
 	requests []atomic.Uint64
 

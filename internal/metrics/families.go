@@ -111,6 +111,8 @@ var families = []family{
 		gaugeOf(func(c *Counters) int64 { return c.Streams.Load() })),
 	gauge("pattern_stream_partitions", "Partitions that the open streams of patterns follow.",
 		gaugeOf(func(c *Counters) int64 { return c.Tailed.Load() })),
+	gauge("retention_waiting_partitions", "Partitions in which retention is waiting for a running export.",
+		gaugeOf(func(c *Counters) int64 { return c.RetentionWaiting.Load() })),
 	gauge("long_polls_waiting", "Long polls waiting for messages.",
 		gaugeOf(func(c *Counters) int64 { return c.Waiting.Load() })),
 	gauge("poll_series", "Members whose polls continue one another, and so cost only what they return.",
