@@ -29,6 +29,7 @@ func mixedText(size int) (b []byte) {
 func FuzzDecodeFast(f *testing.F) {
 	for _, size := range []int{0, 63, 64, 65, 130, 1000, 200_000} {
 		f.Add(s2.EncodeSnappy(nil, mixedText(size)))
+		//lint:ignore SA1019 only this writes the extensions of S2
 		f.Add(s2.Encode(nil, mixedText(size)))
 	}
 	block := s2.EncodeSnappy(nil, mixedText(700))
