@@ -4115,7 +4115,7 @@ components:
         id: {type: integer, format: int64, description: of a pipeline that was created or replaced}
         revision: {type: integer, format: int64, description: of one that was replaced}
         paused: {type: boolean, description: likewise}
-        deleted: {type: boolean, x-const: true}
+        deleted: {type: boolean, description: false if `DROP PIPELINE IF EXISTS` found none}
     PipelineMade:
       type: object
       required: [ok, name, id]

@@ -221,6 +221,9 @@ func (o *queryOperator) NextDue(int) (int64, bool) {
 // Rewind implements Windowed.
 func (o *queryOperator) Rewind(_ int, ms int64) {
 	o.newest, o.groups.horizon = ms, ms-o.q.window.lateness
+	if o.closed != nil { // their windows may open again, without the rows that led them
+		o.closed.leaders = newLeaders(o.sql.Program)
+	}
 }
 
 // PushStray implements Windowed.
@@ -250,6 +253,8 @@ func (o *queryOperator) Push(_ int, m *Message, emit func(Row)) error {
 	case o.groups == nil:
 		o.counts.Matched++
 		return o.pass(m, emit)
+	case o.closed != nil && o.closed.leaders.exclude(o.groups, o.values, o.time.ms):
+		o.counts.Matched++
 	case o.groups.add(o.values, o.time.ms):
 		o.counts.Late++
 		o.dropped.late = true

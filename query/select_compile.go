@@ -208,6 +208,7 @@ func (p *Program) windowsMeaning() meaning {
 		{"the window's time", p.WindowTime.Canonical()},
 		{"GROUP BY", fmt.Sprintf("%q", groups)},
 		{"the aggregates or their order", fmt.Sprintf("%q", calls)},
+		{"ORDER BY or LIMIT, by which it has dropped rows already", newLeaders(p).meaning()},
 	}
 }
 

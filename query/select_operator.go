@@ -58,6 +58,7 @@ func (p *Program) checkContinuous() error {
 // windows, including those that HAVING or LIMIT left without a row.
 type closedRows struct {
 	row        *groupRow
+	leaders    *leaders // may be nil
 	window     ranking
 	ready      []rankedRow
 	readyBytes int
@@ -66,7 +67,7 @@ type closedRows struct {
 }
 
 func newClosedRows(p *Program, counts *selectCounts) *closedRows {
-	return &closedRows{row: newGroupRow(p, counts), window: ranking{rankRules: p.rankRules()}}
+	return &closedRows{row: newGroupRow(p, counts), leaders: newLeaders(p), window: ranking{rankRules: p.rankRules()}}
 }
 
 // flushSelect is Flush for a Program's query.

@@ -102,10 +102,7 @@ func (r *ranking) add(o *projection, row Row) (err error) {
 	if textBytes(r.keys) > rowBytesMax {
 		return errSortKeyBytes
 	}
-	added := rankedRow{Row{bytes.Clone(row.Key), row.TimeMs, bytes.Clone(r.text)}, slices.Clone(r.keys)}
-	for i := range added.keys {
-		added.keys[i] = added.keys[i].clone()
-	}
+	added := rankedRow{Row{bytes.Clone(row.Key), row.TimeMs, bytes.Clone(r.text)}, cloneValues(r.keys)}
 	r.keep(added)
 	return nil
 }

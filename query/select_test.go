@@ -192,6 +192,10 @@ var windowedStatements = []string{
 		"BETWEEN a.at AND a.at + INTERVAL '1 second' GROUP BY a.k, TUMBLE(a.at, INTERVAL '2 seconds')",
 	"SELECT window_end, max(a.v) FROM t a JOIN t b ON a.k = b.k AND b.at BETWEEN a.at - INTERVAL '3 seconds' " +
 		"AND a.at GROUP BY TUMBLE(b.at, INTERVAL '1 second')",
+	"SELECT k, v, count(*) FROM t GROUP BY k, v, TUMBLE(at, INTERVAL '4 seconds') ORDER BY k DESC " +
+		"LIMIT 3 WITH TIES PER WINDOW",
+	"SELECT k, v, sum(i) FROM t GROUP BY k, v, TUMBLE(at, INTERVAL '2 seconds') ORDER BY v, k " +
+		"LIMIT 2 PER WINDOW OFFSET 1",
 }
 
 // reload returns a new operator with the state of op.
@@ -407,5 +411,22 @@ func TestAJoinWithLessLatenessGivesItsOuterRowsBeforeTheirWindowCloses(t *testin
 	push(1, 5, 60_000)
 	if err != nil || !slices.Equal(rows, []string{`{"n":1}`}) {
 		t.Errorf("got %v, %v", rows, err)
+	}
+}
+
+func TestASelectOperatorKeepsOnlyTheRowsThatCanBeFirst(t *testing.T) {
+	const statement = "SELECT i, v FROM t GROUP BY i, v, TUMBLE(at, INTERVAL '1 hour') ORDER BY v DESC, i LIMIT "
+	all := topics{"t": randomTopic(rand.New(rand.NewPCG(4, 0)), 10_000)}
+	op := all.operator(t, statement+"2")
+	for m := range all.messages("t") {
+		if err := op.Push(0, m, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if n := op.StateBytes(); n > 1000 {
+		t.Errorf("the state has %d bytes", n)
+	}
+	if all.operator(t, statement+"3").CanAdopt(op) == nil {
+		t.Error("a larger LIMIT can adopt windows whose third row is gone")
 	}
 }

@@ -28,7 +28,6 @@ ORDER BY num DESC
 LIMIT 1 WITH TIES;
 
 -- The highest bids of every ten seconds. Bids that agree in all five columns give one row.
--- If one of the highest is enough, arg_max needs far less memory.
 CREATE PIPELINE q7 INTO q7 WITH (allowed_lateness = INTERVAL '4 seconds') AS
 SELECT bid.auction, bid.bidder, bid.price, bid.dateTime, bid.extra
 FROM nexmark
