@@ -74,6 +74,9 @@ func conditionForms() []*form {
 		operator("b", precNot, "NOT {b3}", ""),
 		operator("b", precIs, "{T5} IS NULL", ""),
 		operator("b", precIs, "{T5} IS NOT NULL", ""),
+		operator("b", precIs, "{T5} ISNULL", ""),
+		operator("b", precIs, "{T5} NOTNULL", ""),
+		operator("b", precCompare, "{T6} == {T6}", ""),
 		operator("b", precIs, "{b5} IS TRUE", ""),
 		operator("b", precIs, "{b5} IS NOT TRUE", ""),
 		operator("b", precIs, "{b5} IS FALSE", ""),
@@ -122,8 +125,11 @@ func choiceForms() []*form {
 		atom(ordered, "NULLIF({T}, {T})", ""),
 		atom(ordered, "ifnull({T}, {T})", ""),
 		atom(ordered, "if({b}, {T}, {T})", "iif({0}, {1}, {2})"),
-		atom(ordered, "greatest({T}, {T})", "max(coalesce({0}, {1}), coalesce({1}, {0}))"),
-		atom(ordered, "least({T}, {T})", "min(coalesce({0}, {1}), coalesce({1}, {0}))"),
+		atom("ighdfst", "greatest({T}, {T})", "max(coalesce({0}, {1}), coalesce({1}, {0}))"),
+		atom("ighdfst", "least({T}, {T})", "min(coalesce({0}, {1}), coalesce({1}, {0}))"),
+		// DuckDB's greatest takes a day and a half for more than 604,800 seconds, although its > does not.
+		atom("v", "greatest({v}, {v})", "max(coalesce({0}, {1}), coalesce({1}, {0}))").
+			duckAs("CASE WHEN {0} > {1} OR {1} IS NULL THEN {0} ELSE {1} END"),
 	}
 }
 
@@ -168,6 +174,8 @@ func numberForms() []*form {
 		atom("x", "pow(abs({N}), 0.3)", ""),
 		atom("x", "log({N})", "").duckAs("log(CASE WHEN {0} > 0 THEN {0} END)"),
 		atom("x", "log(3, {N})", "").duckAs("log(3, CASE WHEN {0} > 0 THEN {0} END)"),
+		operator("x", precMultiply, "{N10} ^ {k}", "power({0}, {1})"),
+		operator("x", precMultiply, "{N9} * {N10} ** {k}", "{0} * power({1}, {2})"),
 		atom("x", "sin({E})", ""),
 		atom("x", "cos({E})", ""),
 		atom("x", "tan({E})", ""),

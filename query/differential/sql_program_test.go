@@ -47,7 +47,7 @@ func (d *dataset) compile(text string, params []json.RawMessage) (*program, erro
 // isRead applies a source's range as the server does, so that rows are missing if a condition has narrowed it too much.
 func (r *record) isRead(s *query.Source) bool {
 	return r.isIn(cmp.Or(s.Topic, s.Pattern)) &&
-		(s.Partition == nil || r.Partition == *s.Partition) &&
+		(s.Partition == nil || r.Partition == *s.Partition) && r.Offset >= s.LeastOffset &&
 		(s.Offset == nil || r.Offset >= *s.Offset) && (s.ToOffset == nil || r.Offset < *s.ToOffset) &&
 		(s.FromTsMs == nil || r.TimeMs >= *s.FromTsMs) && (s.ToTsMs == nil || r.TimeMs < *s.ToTsMs)
 }
