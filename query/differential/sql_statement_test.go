@@ -356,6 +356,9 @@ func (b *builder) groupLeaf(k kind) term {
 	}
 	for _, t := range known {
 		if t.kind == k && t.prec > precAnd && b.oneIn(3) { // DuckDB does not find an AND within an AND
+			if k == kindDouble { // groups are by value, so a short double comes back as a decimal
+				return term{concat("CAST(", t, " AS DOUBLE)"), k, precAtom}
+			}
 			return t
 		}
 	}
