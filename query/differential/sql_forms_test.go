@@ -318,9 +318,10 @@ var aggregateForms = []*form{
 	atom("i", "count(DISTINCT {s})", ""),
 	atom("i", "COUNT(DISTINCT {t})", ""),
 	atom("i", "count(DISTINCT {g})", ""),
-	atom("ig", "SUM({T})", ""),
-	atom("i", "sum({T}) FILTER (WHERE {b})", ""),
-	// DuckDB's sum has 38 digits, so that a CASE with it rounds the other branches to its scale.
+	atom("g", "SUM({g})", ""),
+	// DuckDB's sum has 38 digits, so that a CASE with it rounds the decimals of other branches to its scale.
+	atom("i", "SUM({i})", "").duckAs("sum({0})::BIGINT"),
+	atom("i", "sum({i}) FILTER (WHERE {b})", "").duckAs("(sum({0}) FILTER (WHERE {1}))::BIGINT"),
 	atom("d", "sum({d})", "").duckAs("cast_to_type(sum({0}), max({0}) + 0)"),
 	atom("d", "sum({d}) FILTER (WHERE {b})", "").duckAs("cast_to_type(sum({0}) FILTER (WHERE {1}), max({0}) + 0)"),
 	atom("h", "sum({h})", unsaid),
