@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -52,6 +53,11 @@ func (s sqlServer) send(text string, params []json.RawMessage) (lines []string, 
 	return lines, err
 }
 
+// lacksPartition tells the refusal of _partition = n beyond a topic's partitions, where other engines give no rows.
+func lacksPartition(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "unknown_partition")
+}
+
 func TestServedStatementsAreThoseOfSQLite(t *testing.T) {
 	t.Parallel()
 	var server sqlServer
@@ -63,7 +69,9 @@ func TestServedStatementsAreThoseOfSQLite(t *testing.T) {
 	}
 	r.check = func(s *statement) (int, string) {
 		lines, err := server.send(s.texts[ayder], s.params)
-		if err != nil {
+		if lacksPartition(err) {
+			return -1, ""
+		} else if err != nil {
 			return 0, err.Error()
 		}
 		want, err := other.run(s)
@@ -127,7 +135,7 @@ func TestServedPipelinesAreTheirQueries(t *testing.T) {
 			return -1, ""
 		}
 		name := fmt.Sprint("p", r.checked)
-		if _, err := server.send(s.createPipeline(name), s.params); err != nil && endsPipeline(err) {
+		if _, err := server.send(s.createPipeline(name), s.params); lacksPartition(err) || (err != nil && endsPipeline(err)) {
 			return -1, ""
 		} else if err != nil {
 			return 0, err.Error()
