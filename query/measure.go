@@ -30,6 +30,11 @@ var callNames = map[string]measureOp{
 // ranks reports whether op keeps one of the values.
 func (op measureOp) ranks() bool { return op == measureMin || op == measureMax }
 
+// keepsValues reports whether op may keep a copy of its arguments.
+func (op measureOp) keepsValues() bool {
+	return op.ranks() || op == measureCountDistinct || op == measureArgMin || op == measureArgMax
+}
+
 // measure is compiled.
 type measure struct {
 	op    measureOp

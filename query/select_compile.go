@@ -17,10 +17,17 @@ type Program struct {
 	layouts  []*tableLayout
 	bases    []int // the first slot of each table, and then that of computed
 	computed []*Expr
+	copied   []copiedValue
 	query    *Query
 	join     *Join // nil: there is one table in From
 
 	timeLayout *tableLayout // for WindowTime alone, if that reads only the first table
+}
+
+// copiedValue is a value of a row that its group may keep a copy of. It is listed once for each copy.
+type copiedValue struct {
+	slot int
+	expr *Expr
 }
 
 // Compile binds s to a format for each of its Tables. The error is a *RequestError.
@@ -97,6 +104,7 @@ func (p *Program) compileQuery() (err error) {
 	places := map[string]int{}
 	for _, g := range p.Groups {
 		q.groups = append(q.groups, named{place: p.place(g.Expr, places), name: g.Name})
+		p.copied = append(p.copied, copiedValue{p.place(g.Expr, places), g.Expr})
 	}
 	calls := p.Aggregates
 	if len(calls) == 0 { // a group exists through its measures
@@ -109,6 +117,9 @@ func (p *Program) compileQuery() (err error) {
 		}
 		q.measures = append(q.measures, newCallMeasure(&calls[i], args))
 		q.measures[i].first = i
+		for j := 0; j < len(args) && q.measures[i].op.keepsValues(); j++ {
+			p.copied = append(p.copied, copiedValue{args[j], calls[i].Args[j]})
+		}
 	}
 	return nil
 }

@@ -144,3 +144,27 @@ func TestAStarGivesALimitedNumberOfColumns(t *testing.T) {
 		t.Errorf("%d rows, %d columns, truncated by %q", len(rows), len(found.Columns), found.TruncatedBy)
 	}
 }
+
+func TestOneMessageAddsLimitedTextToItsGroup(t *testing.T) {
+	all := topics{"t": {`{"i":1,"s":"` + strings.Repeat("x", 2<<20) + `"}`}}
+	for _, statement := range []string{
+		"SELECT " + strings.Join(numbered(20, "length(arg_max(s, i + %d))"), ", ") + " FROM t",
+		"SELECT " + strings.Join(numbered(20, "arg_max(i + %d, s)"), ", ") + " FROM t",
+		"SELECT count(DISTINCT s) FROM t GROUP BY " + strings.Join(numbered(16, "coalesce(s, '%d')"), ", "),
+	} {
+		if found, _ := all.run(t, statement, query.Limits{}); !strings.Contains(fmt.Sprint(found.Warnings), "unusable") {
+			t.Errorf("%.40s: the warnings are %q", statement, found.Warnings)
+		}
+	}
+	_, rows := all.run(t, "SELECT length(min(s)) + length(max(s)) AS n FROM t", query.Limits{})
+	if want := fmt.Sprintf(`{"n":%d}`, 4<<20); !slices.Equal(rows, []string{want}) {
+		t.Errorf("got %v, want %s", rows, want)
+	}
+}
+
+func TestAMessageThatIsTooLargeDoesNotSpoilTheNext(t *testing.T) {
+	all := topics{"t": {`"` + strings.Repeat("x", 16<<20) + `"`, `{"value":1}`}}
+	if found, rows := all.run(t, "SELECT value FROM t", query.Limits{}); found.Skipped != 1 || len(rows) != 1 {
+		t.Errorf("got %v, and skipped %d", rows, found.Skipped)
+	}
+}

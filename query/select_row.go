@@ -118,12 +118,30 @@ func (r *selectRow) complete() bool {
 	for i, value := range r.computed {
 		slots[i] = *value()
 	}
+	r.limitCopies()
 	for i := range r.Aggregates {
 		if m := &r.query.measures[i]; m.place >= 0 && r.values[m.place].kind > Null && !m.accepts(&r.values[m.place]) {
 			r.counts.noteUnusable(r.Aggregates[i].Args[0])
 		}
 	}
 	return true
+}
+
+// copiedBytesMax bounds the text that one row adds to its group. Memory is checked only between rows, and 64 aggregates
+// could each copy the same long text.
+const copiedBytesMax = 2 * rowBytesMax
+
+// limitCopies makes the values beyond that unusable.
+func (r *selectRow) limitCopies() {
+	bytes := 0
+	for _, c := range r.copied {
+		v := &r.values[c.slot]
+		if bytes+len(v.text) > copiedBytesMax {
+			*v = NullValue()
+			r.counts.noteUnusable(c.expr)
+		}
+		bytes += len(v.text)
+	}
 }
 
 // lookUp adds the columns of a lookup, or nulls if it finds nothing.

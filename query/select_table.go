@@ -125,6 +125,7 @@ var errTombstone = errors.New("it is a tombstone, which has no value")
 // read decodes m with d, which is the reader's own decoder or that of the records in one of its files.
 func (r *tableReader) read(d Decoder, m *Message) error {
 	found := r.values[:len(r.fields.paths)]
+	r.whole = r.whole[:0]
 	if err := d.Decode(m.Value, found); err != nil {
 		clear(r.values)
 		if m.Tombstone {
