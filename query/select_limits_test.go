@@ -152,7 +152,8 @@ func TestOneMessageAddsLimitedTextToItsGroup(t *testing.T) {
 		"SELECT " + strings.Join(numbered(20, "arg_max(i + %d, s)"), ", ") + " FROM t",
 		"SELECT count(DISTINCT s) FROM t GROUP BY " + strings.Join(numbered(16, "coalesce(s, '%d')"), ", "),
 	} {
-		if found, _ := all.run(t, statement, query.Limits{}); !strings.Contains(fmt.Sprint(found.Warnings), "unusable") {
+		found, _ := all.run(t, statement, query.Limits{})
+		if !strings.Contains(fmt.Sprint(found.Warnings), "unusable") {
 			t.Errorf("%.40s: the warnings are %q", statement, found.Warnings)
 		}
 	}
