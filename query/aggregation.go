@@ -35,6 +35,7 @@ type aggregation struct {
 	arrivals   uint64 // messages that went into shared cells; with SQL, all
 
 	groups  keyTable[group]
+	recent  *recentGroups // may be nil
 	keys    arena
 	cells   cellStore
 	closing paged[int32]
@@ -87,6 +88,8 @@ func newAggregation(q *Query) *aggregation {
 	a.cells = newCellStore(q.measures, a.groups.hash(nil))
 	if !q.window.none() {
 		a.cellShown += shownWindowBytes
+	} else if len(q.groups) == 1 {
+		a.recent = new(recentGroups)
 	}
 	for i := range q.measures {
 		a.cellShown += len(q.measures[i].label) + shownValueBytes
@@ -121,27 +124,26 @@ func (a *aggregation) add(values []Value, ts int64) (late bool) {
 	if !a.upgraded {
 		clear(a.clones)
 	}
+	if a.fromSQL {
+		a.arrivals++
+	}
+	if a.q.window.none() {
+		a.accumulate(a.onlyCell(values), values)
+		return false
+	}
+	a.setKey(values)
+	if a.q.window.sessions() {
+		return a.addToSession(values, ts)
+	}
+	return a.addToWindows(values, ts)
+}
+
+func (a *aggregation) setKey(values []Value) {
 	key := a.key[:0]
 	for i := range a.q.groups {
 		key = a.canonical.appendKey(key, &values[a.q.groups[i].place])
 	}
 	a.key = key
-	if a.fromSQL {
-		a.arrivals++
-	}
-	switch w := &a.q.window; {
-	case w.none():
-		id := a.groupOf(a.key)
-		c := a.groups.at(id).root // its only cell
-		if c == none {
-			c = a.newCell(id, 0, 0)
-		}
-		a.accumulate(c, values)
-		return false
-	case w.sessions():
-		return a.addToSession(values, ts)
-	}
-	return a.addToWindows(values, ts)
 }
 
 // addToWindows adds values to the open tumbling or hopping windows that cover ts.

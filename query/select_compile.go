@@ -14,20 +14,14 @@ import (
 //	the slots of each table | the computed group keys and arguments of aggregates
 type Program struct {
 	Select
-	layouts  []*tableLayout
-	bases    []int // the first slot of each table, and then that of computed
-	computed []*Expr
-	copied   []copiedValue
-	query    *Query
-	join     *Join // nil: there is one table in From
+	layouts   []*tableLayout
+	bases     []int // the first slot of each table, and then that of computed
+	computed  []*Expr
+	arguments [][]int // the slots of each aggregate's
+	query     *Query
+	join      *Join // nil: there is one table in From
 
 	timeLayout *tableLayout // for WindowTime alone, if that reads only the first table
-}
-
-// copiedValue is a value of a row that its group may keep a copy of. It is listed once for each copy.
-type copiedValue struct {
-	slot int
-	expr *Expr
 }
 
 // Compile binds s to a format for each of its Tables. The error is a *RequestError.
@@ -104,7 +98,6 @@ func (p *Program) compileQuery() (err error) {
 	places := map[string]int{}
 	for _, g := range p.Groups {
 		q.groups = append(q.groups, named{place: p.place(g.Expr, places), name: g.Name})
-		p.copied = append(p.copied, copiedValue{p.place(g.Expr, places), g.Expr})
 	}
 	calls := p.Aggregates
 	if len(calls) == 0 { // a group exists through its measures
@@ -115,11 +108,9 @@ func (p *Program) compileQuery() (err error) {
 		for _, arg := range calls[i].Args {
 			args = append(args, p.place(arg, places))
 		}
+		p.arguments = append(p.arguments, args)
 		q.measures = append(q.measures, newCallMeasure(&calls[i], args))
 		q.measures[i].first = i
-		for j := 0; j < len(args) && q.measures[i].op.keepsValues(); j++ {
-			p.copied = append(p.copied, copiedValue{args[j], calls[i].Args[j]})
-		}
 	}
 	return nil
 }

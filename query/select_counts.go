@@ -2,7 +2,6 @@ package query
 
 import (
 	"fmt"
-	"math/bits"
 	"slices"
 	"strconv"
 	"strings"
@@ -142,15 +141,16 @@ func newColumnCounts(l *tableLayout) *columnCounts {
 // note counts the message that d has decoded into values.
 func (c *columnCounts) note(values []Value, d Decoder) {
 	c.messages++
-	for i := range c.columns {
-		column := &c.columns[i]
+	columns := c.columns
+	for i := range columns {
+		column := &columns[i]
 		if v := &values[column.place]; v.kind == Missing {
 			column.missing++
 		} else if v.variant == notATime {
 			column.notTimes++
 		}
 	}
-	if bits.OnesCount(uint(c.messages)) == 1 { // a few messages, ever further apart
+	if c.messages&(c.messages-1) == 0 { // a few messages, each twice as far on
 		c.suggest(d)
 	}
 }

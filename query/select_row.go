@@ -15,13 +15,22 @@ type selectRow struct {
 	stored   [][]int      // by table: the slots of what is kept of its messages
 	on       func() bool
 	lookups  []lookupStep
-	where    func() bool
+	where    func() bool   // may be nil
 	time     func() *Value // nil: the log's time
 	computed []func() *Value
 	output   *projection // nil if it is grouped
 	key      []byte
 
-	pairsWork int // see takePairsWork
+	inputs      []groupInput
+	copiedBytes int // of the last row, at most
+	pairsWork   int // see takePairsWork
+}
+
+// groupInput is a key of a row's group, or an argument of an aggregate.
+type groupInput struct {
+	value   *Value
+	expr    *Expr
+	measure *measure // that may have no use for it; nil if the group may keep a copy instead
 }
 
 type lookupStep struct {
@@ -43,12 +52,26 @@ func newSelectRow(p *Program, tables []*LookupTable, counts *selectCounts) *sele
 	for _, l := range p.Lookups {
 		r.lookups = append(r.lookups, lookupStep{r.calc.value(l.Key), r.calc.testIfAny(l.On)})
 	}
-	r.where = r.calc.testIfAny(p.Where)
+	if p.Where != nil {
+		r.where = r.calc.test(p.Where)
+	}
 	if p.WindowTime != nil {
 		r.time = r.calc.value(p.WindowTime)
 	}
 	for _, e := range p.computed {
 		r.computed = append(r.computed, r.calc.value(e))
+	}
+	for i, g := range p.Groups {
+		r.inputs = append(r.inputs, groupInput{value: &r.values[p.query.groups[i].place], expr: g.Expr})
+	}
+	for i, call := range p.Aggregates {
+		for j, arg := range call.Args {
+			in := groupInput{value: &r.values[p.arguments[i][j]], expr: arg}
+			if m := &p.query.measures[i]; !m.op.keepsValues() {
+				in.measure = m
+			}
+			r.inputs = append(r.inputs, in)
+		}
 	}
 	if !p.Grouped {
 		r.output = newProjection(p, r.calc)
@@ -111,19 +134,14 @@ func (r *selectRow) complete() bool {
 			return false
 		}
 	}
-	if !r.where() {
+	if r.where != nil && !r.where() {
 		return false
 	}
 	slots := r.values[len(r.values)-len(r.computed):]
 	for i, value := range r.computed {
 		slots[i] = *value()
 	}
-	r.limitCopies()
-	for i := range r.Aggregates {
-		if m := &r.query.measures[i]; m.place >= 0 && r.values[m.place].kind > Null && !m.accepts(&r.values[m.place]) {
-			r.counts.noteUnusable(r.Aggregates[i].Args[0])
-		}
-	}
+	r.checkInputs()
 	return true
 }
 
@@ -131,17 +149,24 @@ func (r *selectRow) complete() bool {
 // could each copy the same long text.
 const copiedBytesMax = 2 * rowBytesMax
 
-// limitCopies makes the values beyond that unusable.
-func (r *selectRow) limitCopies() {
-	bytes := 0
-	for _, c := range r.copied {
-		v := &r.values[c.slot]
-		if bytes+len(v.text) > copiedBytesMax {
+// checkInputs makes the values beyond that null, and counts them with those that their aggregate cannot use.
+func (r *selectRow) checkInputs() {
+	bytes, inputs := 0, r.inputs
+	for i := range inputs {
+		in := &inputs[i]
+		switch v := in.value; {
+		case in.measure != nil:
+			if v.kind > Null && !in.measure.accepts(v) {
+				r.counts.noteUnusable(in.expr)
+			}
+		case bytes+len(v.text) > copiedBytesMax:
 			*v = NullValue()
-			r.counts.noteUnusable(c.expr)
+			r.counts.noteUnusable(in.expr)
+		default:
+			bytes += len(v.text)
 		}
-		bytes += len(v.text)
 	}
+	r.copiedBytes = bytes
 }
 
 // lookUp adds the columns of a lookup, or nulls if it finds nothing.

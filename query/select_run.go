@@ -60,6 +60,8 @@ type selectRun struct {
 
 // Work is counted in bytes that could have been read instead, as Decoder.Work is.
 const (
+	messageWork     = 128       // of a message, besides its bytes
+	checkedWork     = 64 << 10  // between two looks at the limits
 	pairWork        = 128       // of one pair of a join
 	memberWork      = 128       // of one value that a collector merges
 	groupWork       = 256       // of one cell of a row
@@ -76,17 +78,70 @@ func (p *Program) Run(l Limits, tables []*LookupTable, sources ...iter.Seq[*Mess
 		return p.runJoin(l, tables, sources[0], sources[1])
 	}
 	r := p.newRun(l, tables)
-	r.files, _ = r.decoder.(FileDecoder)
-	for m := range sources[0] {
-		more, err := r.take(m)
-		if err != nil {
-			return nil, err
-		}
-		if !more || r.ranked.closed() {
-			break
-		}
+	scan := r.scanRecords
+	if files, ok := r.decoder.(FileDecoder); ok {
+		r.files, scan = files, r.scanFiles
+	}
+	if p.Limit == 0 {
+		return r.finish()
+	}
+	if err := scan(sources[0]); err != nil {
+		return nil, err
 	}
 	return r.finish()
+}
+
+// scanRecords is the hot loop. A statement is not continued from where it has stopped, so unlike execution.take, it
+// notes no offsets and looks at the limits only now and then.
+func (r *selectRun) scanRecords(messages iter.Seq[*Message]) (err error) {
+	row, work := r.sql, 0
+	for m := range messages {
+		if work >= checkedWork {
+			r.result.TruncatedBy, work = r.limitReached(), 0
+			if r.result.TruncatedBy != "" {
+				break
+			}
+		}
+		r.result.Scanned++
+		switch r.evaluateSelect(m) {
+		case skipped:
+			r.tally(m, skipped)
+		case matched:
+			r.result.Matched++
+			if r.groups != nil {
+				r.groups.add(r.values, r.time.ms)
+				work += row.copiedBytes
+				break
+			}
+			if err = r.showRow(); err != nil || r.ranked.closed() {
+				return err
+			}
+			work += len(r.ranked.text)
+		}
+		work += messageWork + len(m.Value) + r.decoder.Work() + row.calc.work()
+	}
+	return nil
+}
+
+// limitReached names the limit that ends the scan, if one does.
+func (r *selectRun) limitReached() string {
+	switch l := &r.limits; {
+	case r.groups != nil && l.StateBytes > 0 && r.groups.countedBytes() > l.StateBytes:
+		return "memory"
+	case l.Expired != nil && l.Expired():
+		return "time"
+	}
+	return ""
+}
+
+// scanFiles is scanRecords for messages that hold many records.
+func (r *selectRun) scanFiles(messages iter.Seq[*Message]) error {
+	for m := range messages {
+		if more, err := r.take(m); !more || err != nil || r.ranked.closed() {
+			return err
+		}
+	}
+	return nil
 }
 
 func (p *Program) newRun(l Limits, tables []*LookupTable) *selectRun {

@@ -430,3 +430,24 @@ func TestASelectOperatorKeepsOnlyTheRowsThatCanBeFirst(t *testing.T) {
 		t.Error("a larger LIMIT can adopt windows whose third row is gone")
 	}
 }
+
+func TestShortKeysThatDifferInAnyByteAreDifferentGroups(t *testing.T) {
+	keys := []string{`0`, `1`, `-1`, `1.5`, `"1"`, `null`, `true`}
+	for size := range 19 {
+		keys = append(keys, fmt.Sprintf("%q", strings.Repeat("a", size)), `"`+strings.Repeat(`\u0000`, size+1)+`"`)
+		for at := range size {
+			keys = append(keys, `"`+strings.Repeat("a", at)+"b"+strings.Repeat("a", size-at-1)+`"`)
+		}
+	}
+	for i := range 3000 { // more than are remembered
+		keys = append(keys, fmt.Sprint(i+2))
+	}
+	var messages []string
+	for _, key := range slices.Repeat(keys, 3) {
+		messages = append(messages, `{"k":`+key+`}`)
+	}
+	_, rows := topics{"t": messages}.run(t, "SELECT k FROM t GROUP BY k HAVING count(*) = 3", query.Limits{})
+	if len(rows) != len(keys) {
+		t.Errorf("%d of %d keys have all their messages", len(rows), len(keys))
+	}
+}
