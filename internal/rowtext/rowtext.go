@@ -4,7 +4,9 @@ package rowtext
 
 import (
 	"bytes"
+	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"ayder/internal/jsonscan"
 )
@@ -106,7 +108,6 @@ func (c *CSV) AppendRow(b, row []byte) []byte {
 
 func (c *CSV) appendField(b, text []byte) []byte {
 	formula := c.spreadsheet && mayBeFormula(text)
-	// Some spreadsheets split at semicolons and tabs too, which would begin a cell in the middle of the text.
 	quoted := len(text) == 0 || formula || bytes.ContainsAny(text, ",\"\r\n") ||
 		(c.spreadsheet && bytes.ContainsAny(text, ";\t"))
 	if !quoted {
@@ -116,18 +117,30 @@ func (c *CSV) appendField(b, text []byte) []byte {
 	if formula {
 		b = append(b, '\'')
 	}
-	for _, ch := range text {
-		if ch == '"' {
+	// Some spreadsheets split at semicolons or tabs. The quotes are then within a cell, where they mean nothing.
+	for beginsCell := false; len(text) > 0; {
+		r, n := utf8.DecodeRune(text)
+		switch {
+		case r == '"':
 			b = append(b, '"')
+		case r == ';', r == '\t', r == '\r', r == '\n':
+			beginsCell = c.spreadsheet
+		case beginsCell && !isBlank(r):
+			if beginsCell = false; strings.ContainsRune(formulaSigns, r) {
+				b = append(b, '\'')
+			}
 		}
-		b = append(b, ch)
+		b, text = append(b, text[:n]...), text[n:]
 	}
 	return append(b, '"')
 }
 
 // mayBeFormula follows OWASP's list. It also looks behind blanks and invisible characters, which an import may drop.
 func mayBeFormula(text []byte) bool {
-	visible := bytes.TrimLeftFunc(text, func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsGraphic(r) })
 	begins := func(text []byte, chars string) bool { return bytes.IndexAny(text[:min(len(text), 3)], chars) == 0 }
-	return begins(text, "\t\r\n") || begins(visible, "=+-@＝＋－＠")
+	return begins(text, "\t\r\n") || begins(bytes.TrimLeftFunc(text, isBlank), formulaSigns)
 }
+
+const formulaSigns = "=+-@＝＋－＠"
+
+func isBlank(r rune) bool { return unicode.IsSpace(r) || !unicode.IsGraphic(r) }

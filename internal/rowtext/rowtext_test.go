@@ -21,7 +21,7 @@ func TestCSV(t *testing.T) {
 		`{"a":"=1+1","b":"-5"}`:           {`=1+1,-5`, `"'=1+1","'-5"`},
 		`{"a":"+1","b":"@A1"}`:            {`+1,@A1`, `"'+1","'@A1"`},
 		`{"a":" \u200b=1","b":"\uff1d1"}`: {" \u200b=1,＝1", "\"' \u200b=1\",\"'＝1\""},
-		`{"a":"\tx","b":"x;=1"}`:          {"\tx,x;=1", "\"'\tx\",\"x;=1\""},
+		`{"a":"\tx","b":"x;=1"}`:          {"\tx,x;=1", "\"'\tx\",\"x;'=1\""},
 		`{"a":"1=1","b":"é-"}`:            {`1=1,é-`},
 	} {
 		if want[1] == "" {
@@ -32,6 +32,17 @@ func TestCSV(t *testing.T) {
 			if string(got) != want[i]+"\r\n" {
 				t.Errorf("%s, spreadsheet %v: %q, want %q", row, spreadsheet, got, want[i])
 			}
+		}
+	}
+}
+
+// Where the decimal mark is a comma, spreadsheets split at semicolons, and a quote within such a cell means nothing.
+func TestNoSeparatorBeginsAFormula(t *testing.T) {
+	row := []byte(`{"a":1,"b":"x;=1;\t=2\t; @3\n-4;\"=5\";y"}`)
+	line := NewCSV([]string{"a", "b"}, true).AppendRow(nil, row)
+	for _, cell := range bytes.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(";\t\r\n", r) }) {
+		if mayBeFormula(bytes.TrimLeft(cell, `"`)) {
+			t.Errorf("%q has the cell %q", line, cell)
 		}
 	}
 }
