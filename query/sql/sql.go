@@ -10,6 +10,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"slices"
+	"strings"
 
 	"ayder/query"
 )
@@ -70,6 +71,13 @@ func Tables(text string) (names []string) {
 		}
 	}
 	return names
+}
+
+// FirstWord returns the keyword that a statement begins with, in upper case, whatever mistakes follow it.
+func FirstWord(text string) string {
+	l := lexer{reporter: &reporter{text: text}}
+	l.skipSpace()
+	return strings.ToUpper(l.take(continuesWord))
 }
 
 // Same reports whether two statements differ at most in spacing, comments, a last semicolon and OR REPLACE. Spacing

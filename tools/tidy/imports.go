@@ -17,8 +17,9 @@ var arrows = map[string][]string{
 	},
 	"cmd/ayder/cli": {
 		"server/config", "backup", "backup/archive", "aof", "internal/...",
-		"broker", // for the partition of a key, the length of a reason, and the fields of a schedule
-		"link",   // for the fields of a link
+		"broker",    // for the partition of a key, the length of a reason, and the fields of a schedule
+		"link",      // for the fields of a link
+		"query/sql", // for the first word of a statement
 	},
 	"cmd/ayder/cli/clitest": {"cmd/ayder/cli", "test/testkit"},
 	"cmd/ayder/certs":       {"internal/authority", "internal/units"},

@@ -158,6 +158,9 @@ func (s *session) run(args []string) error {
 	}
 	flags, do := s.flags(c)
 	help := "see ayder " + c.name + " --help"
+	if c.name == "sql" {
+		rest = spareComments(rest)
+	}
 	warnings, err := typo.ParseFlags(flags, rest, help)
 	for _, w := range warnings {
 		s.warn("%s", w)

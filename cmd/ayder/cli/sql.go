@@ -8,11 +8,14 @@ import (
 	"net/http"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/spf13/pflag"
+
+	"ayder/query/sql"
 )
 
 var sqlCommand = command{
@@ -61,17 +64,27 @@ func (s *session) readStatement(arg string) ([]byte, error) {
 	return s.readJSON(arg)
 }
 
-// firstWord finds the keyword that a statement begins with, behind its comments.
-var firstWord = regexp.MustCompile(`^(?:\s|--[^\r\n]*|(?s:/\*.*?\*/))*(\w*)`)
+// spareComments keeps a statement that begins with a comment from being taken for a flag.
+func spareComments(args []string) []string {
+	args = slices.Clone(args)
+	for i, arg := range args {
+		name, _, _ := strings.Cut(arg, "=")
+		isValue := i > 0 && args[i-1] == "--param"
+		if strings.HasPrefix(name, "--") && strings.ContainsFunc(name, unicode.IsSpace) && !isValue {
+			args[i] = " " + arg
+		}
+	}
+	return args
+}
 
 func (st *statement) begins(keyword string) bool {
-	return strings.EqualFold(firstWord.FindStringSubmatch(st.SQL)[1], keyword)
+	return strings.EqualFold(sql.FirstWord(st.SQL), keyword)
 }
 
 // call returns the request, which is retried only if a second time does no harm.
 func (st *statement) call(method, path string) (call, error) {
 	body, err := json.Marshal(st)
-	discards := strings.Contains(strings.ToLower(st.SQL+st.OpenWindows+fmt.Sprintf("%s", st.Params)), "discard")
+	discards := st.OpenWindows != "" // each time, unlike the option in a statement
 	asks := path == sqlPath && st.begins("select")
 	return call{
 		method: method, path: path, body: body, asks: asks, repeat: asks || (st.begins("create") && !discards),

@@ -76,11 +76,20 @@ func TestTheCaretIsUnderThePlace(t *testing.T) {
 	}
 }
 
+func TestAStatementMayBeginWithAComment(t *testing.T) {
+	out, notices, _ := sqlAgainst(t, 200, `{"columns":["n"],"rows":[{"n":7}]}`, "-- x=1\nSELECT n FROM t", "-o", "csv")
+	if out != "n\n7\n" {
+		t.Errorf("%q, %q", out, notices)
+	}
+}
+
 func TestOnlyHarmlessStatementsAreRetried(t *testing.T) {
 	for text, want := range map[string][2]bool{
 		"-- drop\n/* a\nb */ select 1":         {true, true},
 		"CREATE PIPELINE p":                    {false, true},
-		"CREATE OR REPLACE PIPELINE 'discard'": {false, false},
+		"/* /* */ select */ DROP PIPELINE p":   {false, false},
+		"/* a /* b */ c */ CREATE PIPELINE p":  {false, true},
+		"CREATE OR REPLACE PIPELINE 'discard'": {false, true},
 		"-- select\nDROP PIPELINE p":           {false, false},
 		"-- select\rDROP PIPELINE p\nselect":   {false, false},
 	} {
