@@ -446,7 +446,7 @@ paths:
           headers:
             Ayder-Truncated: {description: 'in a format other than `json`: `truncated_by`, if the result is truncated', schema: {type: string}}
             Ayder-Stats: {description: 'in a format other than `json`: totals, like `scanned=9, matched=4, skipped=0, missing=1, unusable=0`', schema: {type: string}}
-            Ayder-Warning: {description: 'in a format other than `json`: each of the first 8 warnings, quoted', schema: {type: string}}
+            Ayder-Warning: {description: 'in a format other than `json`: each of the first 8 warnings, quoted in ASCII and cut after about 240 bytes', schema: {type: string}}
           content:
             application/json: {schema: {$ref: '#/components/schemas/SQLResult'}}
             application/x-ndjson: {schema: {type: object, additionalProperties: true, description: 'a row with `format=ndjson`, otherwise a line of progress or the result'}}

@@ -11,10 +11,10 @@ import (
 	"ayder/broker/eval"
 )
 
-// Limits of the warnings in a response's header.
+// Limits of the warnings in a response's header, which nginx by default refuses above 4 KiB.
 const (
 	headerWarningsMax     = 8
-	headerWarningCharsMax = 240
+	headerWarningBytesMax = 240
 )
 
 // rowTypes are the content types of the formats besides JSON.
@@ -81,9 +81,21 @@ func (b *besideRows) header() string {
 		warnings = append(warnings[:headerWarningsMax], fmt.Sprintf("and %d more", more))
 	}
 	for _, w := range warnings {
-		fmt.Fprintf(&h, "Ayder-Warning: %+.*q\r\n", headerWarningCharsMax, w)
+		fmt.Fprintf(&h, "Ayder-Warning: \"%s\"\r\n", escapedHead(w))
 	}
 	return h.String()
+}
+
+// escapedHead is as much of a warning as fits its limit in ASCII, where one character may take ten bytes.
+func escapedHead(warning string) (head string) {
+	for _, r := range warning {
+		quoted := strconv.QuoteToASCII(string(r))
+		if len(head)+len(quoted) > headerWarningBytesMax {
+			return head + "..."
+		}
+		head += quoted[1 : len(quoted)-1]
+	}
+	return head
 }
 
 func sumOf(counts map[string]int) (sum int) {
