@@ -85,19 +85,21 @@ func asItIs(text string) string { return text }
 
 // largeSettings returns those of an audited request whose body was too much for the loop. It runs on a goroutine.
 func (x detachedRequest) largeSettings() []audit.Field {
-	switch {
-	case !x.route.is(audited) || x.statement != nil || len(x.body) > wire.TextBytesMax:
-		return nil
-	case x.route.is(namesInBody) && definesPipeline(x.route.path):
-		settings := audit.Settings(x.body)
-		for _, f := range plain.StatementInDefinition(x.body).AuditSettings() {
-			settings = append(settings, audit.Field{Name: "sql." + f.Name, Value: f.Value})
-		}
-		return settings
-	case len(x.body) <= inlineSettingsBytes:
+	if !x.route.is(audited) || x.statement != nil || len(x.body) <= inlineSettingsBytes ||
+		len(x.body) > wire.TextBytesMax {
 		return nil
 	}
 	return audit.Settings(x.body)
+}
+
+// learnDefinition adds what the handler has read of the statement in a pipeline's JSON, if there was one.
+func (x detachedRequest) learnDefinition(s *plain.Statement) {
+	if x.audit == nil || x.statement != nil || s == nil {
+		return
+	}
+	for _, f := range s.AuditSettings() {
+		x.audit.Settings = append(x.audit.Settings, audit.Field{Name: "sql." + f.Name, Value: f.Value})
+	}
 }
 
 // learn adds what a goroutine has found out, if the request is audited. Of several runs, the first that wrote counts.

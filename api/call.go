@@ -95,6 +95,7 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 			c.x.conn.call, c.x.Stream = nil, r.Stream
 			c.x.noteTopic()
 			c.x.audit.learn(settings, r.RestorePoint())
+			c.x.learnDefinition(r.Statement)
 			c.lingerNs = r.LingerNs
 			c.finish(l, &response, r.CommitNs, err)
 		})

@@ -219,7 +219,11 @@ func (l *loop) readNames(x *exchange) (reply, error) {
 	case len(x.body) <= inlineNamesBytes && !definesPipeline(path):
 		x.named = namesIn(path, x.body)
 	case len(x.body) <= x.route.textBytesMax() && wire.CheckItems(x.body) == nil: // every cluster refuses a larger one
-		return l.prepare(x, func(k detachedRequest) error {
+		prepare := l.prepare
+		if definesPipeline(path) {
+			prepare = l.prepareSQL
+		}
+		return prepare(x, func(k detachedRequest) error {
 			k.named = namesIn(path, k.body)
 			return nil
 		})

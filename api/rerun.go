@@ -124,9 +124,22 @@ func (x *exchange) Abandon(b *broker.Loop, stalled bool) bool {
 // prepare does work on a body that would stall the loop, and reruns x afterwards. A body that was inflated or
 // decoded needs more memory for uploads.
 func (l *loop) prepare(x *exchange, work func(detachedRequest) error) (reply, error) {
+	job, done := l.preparation(x, work)
+	return reply{later: true}, l.broker.OffloadRead(broker.ShortRead, job, done)
+}
+
+// prepareSQL is prepare for a body that may have a statement.
+func (l *loop) prepareSQL(x *exchange, work func(detachedRequest) error) (reply, error) {
+	job, done := l.preparation(x, work)
+	return reply{later: true}, l.broker.ParseSQL(x.Scope, len(x.body), job, done)
+}
+
+func (l *loop) preparation(
+	x *exchange, work func(detachedRequest) error,
+) (job func(broker.Reader) error, done func(error)) {
 	k := l.detach(x)
 	k.queued = slow.ForWorker
-	done := func(err error) {
+	done = func(err error) {
 		if k.compressed != nil && !l.reserveUpload(k.exchange, k.bodyBytes()) { // no reason to refuse the request
 			k.compressed.drop()
 		}
@@ -135,8 +148,7 @@ func (l *loop) prepare(x *exchange, work func(detachedRequest) error) (reply, er
 		}
 		l.rerunUnless(k, err)
 	}
-	job := func(broker.Reader) error { return work(k) }
-	return reply{later: true}, l.broker.OffloadRead(broker.ShortRead, job, done)
+	return func(broker.Reader) error { return work(k) }, done
 }
 
 // at runs f on a loop: now, if that is this one.

@@ -53,7 +53,7 @@ func (l *loop) readStatement(x *exchange) error {
 		return wire.TextTooLarge(len(x.body))
 	case x.statement == nil:
 		b := l.server.broker
-		_, err := l.prepare(x, func(k detachedRequest) error {
+		_, err := l.prepareSQL(x, func(k detachedRequest) error {
 			k.statement = plain.ReadStatement(k.body, int64(b.Options().Clock.Now().UnixMilli()))
 			k.named = newBodyNames(k.statement.Names())
 			return nil

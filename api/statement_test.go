@@ -66,6 +66,15 @@ func TestASQLPipelineWaitsForEveryNodesUpgrade(t *testing.T) {
 	f.expect(201, "POST", "/broker/sql", create)
 }
 
+// On the workers for short reads, one token's statements would hold up everybody's producers and consumers.
+func TestALongStatementIsParsedByTheWorkersOfQueries(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.expect(400, "POST", "/broker/sql", "SELECT")
+	f.expect(400, "POST", "/broker/sql", "SELECT 1"+strings.Repeat(" + 1", 1000))
+	f.expect(400, "POST", "/broker/pipelines", `{"sql":"SELECT 1`+strings.Repeat(" + 1", 1000)+`"}`)
+	waitFor(t, "they have parsed the long ones", func() bool { return f.queries().Ended == 2 })
+}
+
 func TestBodiesOfSQL(t *testing.T) {
 	f := badInputFixture(t)
 	for body, want := range map[string]struct {

@@ -54,9 +54,9 @@ func (c *Call) retryPipeline(p *engine.Pipeline, skipMessage bool) error {
 	return cmp.Or(err, refused)
 }
 
-// ReplacePipeline gives a pipeline another definition, with which it goes on from the same positions. With discard it
-// drops its open windows; otherwise they must mean the same under both definitions.
-func (c *Call) ReplacePipeline(name string, d eval.Definition, discard bool) (*engine.Pipeline, error) {
+// ReplacePipeline gives a pipeline another definition, with which it goes on from the same positions. Unless it
+// drops its open windows (see eval.Plan.Discards), they must mean the same under both definitions.
+func (c *Call) ReplacePipeline(name string, d eval.Definition, openWindows string) (*engine.Pipeline, error) {
 	plan, spec, err := c.planPipeline(name, d)
 	if err != nil {
 		return nil, err
@@ -65,7 +65,7 @@ func (c *Call) ReplacePipeline(name string, d eval.Definition, discard bool) (*e
 		return nil, err
 	}
 	for {
-		p, err := c.replacePipeline(plan, spec, discard)
+		p, err := c.replacePipeline(plan, spec, openWindows)
 		if err == nil {
 			return p, c.retryPipeline(p, false)
 		} else if !errors.Is(err, errReplaced) {
@@ -93,13 +93,17 @@ func (c *Call) checkSources(plan *eval.Plan) (err error) {
 var errReplaced = errors.New("the pipeline has changed")
 
 // replacePipeline compares the definitions on a worker, because that compiles them, and then logs the new one.
-func (c *Call) replacePipeline(plan *eval.Plan, spec *engine.PipelineSpec, discard bool) (*engine.Pipeline, error) {
+func (c *Call) replacePipeline(
+	plan *eval.Plan, spec *engine.PipelineSpec, openWindows string,
+) (*engine.Pipeline, error) {
 	old, err := c.findPipeline(spec.Name)
 	if err != nil {
 		return nil, err
 	}
 	var refused error
+	var discard bool
 	err = c.broker.pipelineWorkers.Do(c.ctx, c.Scope, func(*eval.Worker) error {
+		discard = plan.Discards(openWindows, old.Spec().Text)
 		refused = c.broker.checkReplacement(old.Spec(), plan, discard)
 		return nil
 	})

@@ -51,7 +51,7 @@ func TestAReplacementFreesAStepThatCannotBeWritten(t *testing.T) {
 	f.awaitObstacle("p")
 	_, err := f.call().ReplacePipeline("p", eval.Definition{
 		Into: "p", Query: []byte(`{"source":{"topic":"in"},"filter":[{"field":"n","op":"gt","value":1}]}`),
-	}, false)
+	}, "keep")
 	testkit.Must(t, err)
 	f.caughtUp("p")
 }
@@ -71,7 +71,7 @@ func TestDeadLettersThatCannotBeWrittenGoToTheNextTopic(t *testing.T) {
 	testkit.Must(t, errors.Join(err, <-f.append(in, "no JSON")))
 	f.awaitObstacle("p")
 	d.DeadLetterTopic = "open"
-	_, err = f.call().ReplacePipeline("p", d, true)
+	_, err = f.call().ReplacePipeline("p", d, "discard")
 	testkit.Must(t, err)
 	f.awaitMessages("open", 1)
 }
@@ -83,7 +83,7 @@ func TestAReplacementOutlivesAFailureOfTheOldDefinition(t *testing.T) {
 	d := eval.Definition{Into: "p", Query: []byte(`{"source":{"topic":"in"}}`)}
 	f.pipeline("p", string(d.Query))
 	old := f.caughtUp("p")
-	_, err := f.call().ReplacePipeline("p", d, true)
+	_, err := f.call().ReplacePipeline("p", d, "discard")
 	testkit.Must(t, err)
 	f.on(Catalogue, func(l *Loop) {
 		l.pipelines.reconcile()

@@ -34,6 +34,36 @@ func (c *Call) Evaluate(t *eval.Task) (answer []byte, err error) {
 	return answer, err
 }
 
+// statementBytesShort is the length up to which parsing a statement is as short as the work on other bodies.
+const statementBytesShort = 1 << 10
+
+// ParseSQL runs a job that parses so many bytes of SQL. A long statement takes its turn among the queries, so that
+// producers and consumers do not wait for it.
+func (c *Call) ParseSQL(bytes int, job func(Reader) error) error {
+	if bytes <= statementBytesShort {
+		return c.OffloadRead(ShortRead, job)
+	}
+	return c.broker.parseLong(c.ctx, c.Scope, job)
+}
+
+// ParseSQL is Call.ParseSQL in the manner of Loop.OffloadRead. A connection must have only one such job at a time.
+func (l *Loop) ParseSQL(scope *auth.Scope, bytes int, job func(Reader) error, done func(error)) error {
+	if bytes <= statementBytesShort {
+		return l.OffloadRead(ShortRead, job, done)
+	}
+	go func() {
+		err := l.broker.parseLong(l.broker.lifetime, scope, job)
+		l.net.Post(func() { done(err) })
+	}()
+	return nil
+}
+
+func (b *Broker) parseLong(ctx context.Context, scope *auth.Scope, job func(Reader) error) error {
+	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
+	defer cancel()
+	return b.queryWorkers.Do(ctx, scope, func(w *eval.Worker) error { return job(w.Reader()) })
+}
+
 // lostRocket reports whether an input's messages were lost with this node's leadership.
 func (b *Broker) lostRocket(in eval.Input) bool {
 	return slices.ContainsFunc(in.Topics(), isRocket) && b.options.Cluster != nil && !b.options.Cluster.Leading()

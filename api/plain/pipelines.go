@@ -35,9 +35,10 @@ func (r *Request) readPipeline() (q pipelineBody, err error) {
 	if err != nil || q.SQL == "" {
 		return q, err
 	}
-	err = r.OffloadRead(broker.ShortRead, func(broker.Reader) (err error) {
-		q.statement, err = eval.ParseStatement(q.SQL, q.Params, 0)
-		return err
+	err = r.ParseSQL(len(r.Body), func(broker.Reader) error {
+		r.Statement = (&sqlBody{q.SQL, q.Params}).parse(0)
+		q.statement = r.Statement.parsed
+		return r.Statement.err
 	})
 	s := q.statement
 	if err != nil || s.Kind != sql.CreatePipeline {
@@ -73,11 +74,6 @@ func (q *pipelineBody) definition() (none eval.Definition, _ error) {
 	}, nil
 }
 
-// discards reports whether a replacement is to drop the open windows.
-func (q *pipelineBody) discards() bool {
-	return q.OpenWindows == "discard" || (q.OpenWindows == "" && q.statement != nil && q.statement.DiscardWindows)
-}
-
 // CreatePipeline answers 201 when the pipeline is durable, or 200 if it was there already.
 func CreatePipeline(r *Request) (any, error) {
 	q, err := r.readPipeline()
@@ -93,12 +89,12 @@ func CreatePipeline(r *Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	answer, err := r.definePipeline(q.Name, d, q.statement != nil && q.statement.Replace, q.discards())
+	answer, err := r.definePipeline(q.Name, d, q.statement != nil && q.statement.Replace)
 	return answer, r.atTable(q.statement, err)
 }
 
 // definePipeline creates a pipeline, or with orReplace replaces the one that has its name.
-func (r *Request) definePipeline(name string, d eval.Definition, orReplace, discard bool) (any, error) {
+func (r *Request) definePipeline(name string, d eval.Definition, orReplace bool) (any, error) {
 	type answer struct {
 		OK   ok     `json:"ok"`
 		Name string `json:"name"`
@@ -108,7 +104,7 @@ func (r *Request) definePipeline(name string, d eval.Definition, orReplace, disc
 		var refusal error
 		if orReplace {
 			var p *engine.Pipeline
-			p, refusal = r.ReplacePipeline(name, d, discard)
+			p, refusal = r.ReplacePipeline(name, d, "")
 			// One that has lost a topic cannot be replaced, but its creation can be repeated.
 			if !errors.Is(refusal, problem.UnknownPipeline) && !errors.Is(refusal, problem.PipelineConflict) {
 				return pipelineChanged(p, refusal)
@@ -140,7 +136,7 @@ func ReplacePipeline(r *Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	answer, err := pipelineChanged(r.ReplacePipeline(name, d, q.discards()))
+	answer, err := pipelineChanged(r.ReplacePipeline(name, d, q.OpenWindows))
 	return answer, r.atTable(q.statement, err)
 }
 

@@ -80,7 +80,7 @@ type Request struct {
 	Query map[string]string // parameters that were given
 	Body  []byte
 
-	Statement *Statement // in Body, for the call of SQL
+	Statement *Statement // in Body: given for the call of SQL, and set by those that define a pipeline
 
 	Accept, AcceptEncoding, IfNoneMatch []byte
 

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"strconv"
-	"strings"
 
 	"ayder/api/wire"
 	"ayder/broker/eval"
@@ -51,12 +50,8 @@ func (q *sqlBody) parse(nowMs int64) *Statement {
 	if err == nil {
 		return &Statement{kind: parsed.Kind, parsed: parsed}
 	}
-	s := &Statement{err: err}
-	for word := range strings.FieldsSeq(q.SQL) {
-		s.kind = map[string]sql.Kind{"create": sql.CreatePipeline, "drop": sql.DropPipeline}[strings.ToLower(word)]
-		break
-	}
-	return s
+	kinds := map[string]sql.Kind{"CREATE": sql.CreatePipeline, "DROP": sql.DropPipeline}
+	return &Statement{kind: kinds[sql.FirstWord(q.SQL)], err: err}
 }
 
 // StatementInDefinition is ReadStatement for the JSON of a pipeline, which may have none. What is wrong with that is
@@ -135,7 +130,7 @@ func SQL(r *Request) (any, error) {
 	case s.Kind == sql.DropPipeline:
 		return r.deletePipeline(s.Pipeline, s.IfExists)
 	}
-	answer, err := r.definePipeline(s.Pipeline, s.Definition(), s.Replace, s.DiscardWindows)
+	answer, err := r.definePipeline(s.Pipeline, s.Definition(), s.Replace)
 	return answer, r.atTable(s, err)
 }
 

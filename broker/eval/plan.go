@@ -105,6 +105,15 @@ func (p *Plan) Respells(text []byte) bool {
 	return err == nil && bytes.Equal(same, text)
 }
 
+// Discards reports whether the plan drops the open windows when it replaces a pipeline's text. openWindows is the
+// request's choice, or "" for the statement's. That counts only for a change, since programs repeat their statements.
+func (p *Plan) Discards(openWindows string, text []byte) bool {
+	if openWindows != "" {
+		return openWindows == "discard"
+	}
+	return p.statement != nil && p.statement.DiscardWindows && !p.Respells(text)
+}
+
 // parse reads the query, join or statement.
 func (p *Plan) parse() (err error) {
 	switch {

@@ -110,6 +110,16 @@ func TestSQLRowFormats(t *testing.T) {
 	if w := r.Header.Get("Ayder-Warning"); !strings.Contains(w, `\u00e9\r\n`) || r.Header.Get("X-Made") != "" {
 		t.Errorf("the header is %v", r.Header)
 	}
+
+	// nginx answers 502 to a head above 4 KiB.
+	columns := ""
+	for i := range 20 {
+		columns += fmt.Sprintf(", %s%d", strings.Repeat("温度", 20), i)
+	}
+	r = a.want(200, "POST /broker/sql?format=csv SELECT s"+columns+" FROM t")
+	if w := r.Header.Values("Ayder-Warning"); len(w) < 8 || len(strings.Join(w, "")) > 2500 {
+		t.Errorf("the warnings are %q", w)
+	}
 }
 
 func TestSQLReadsAvroAndProtobuf(t *testing.T) {
@@ -176,6 +186,25 @@ func TestSQLPipelines(t *testing.T) {
 	a.want(200, "DELETE /broker/topics/totals")
 	a.want(201, replace+counts)
 	p.awaitRows("SELECT * FROM totals", `{"n":2},{"n":1}`)
+}
+
+// A program sends its statement at every start, and the option stays in it after the change that needed it.
+func TestARepeatedStatementDiscardsNoWindows(t *testing.T) {
+	p, _ := startPatternTest(t)
+	p.put("sales", `{"at":1000}`)
+	const statement = "CREATE OR REPLACE PIPELINE p INTO totals WITH (open_windows = 'discard') AS " +
+		"SELECT count(*) AS n FROM sales GROUP BY " + tumbling
+	p.sql(statement, `"id"`)
+	p.awaitText("GET /broker/pipelines/p", `"scanned":1`)
+	p.sql(statement, `"revision":0`)
+	p.do(`PUT /broker/pipelines/p {"sql":"`+statement+`"}`, `"revision":0`)
+	p.sql(statement+"; -- respelled", `"revision":1`)
+	p.put("sales", `{"at":60000}`)
+	p.awaitRows("SELECT * FROM totals", `{"n":1}`)
+
+	p.do(`PUT /broker/pipelines/p {"open_windows":"discard","sql":"`+statement+`"}`, `"revision":2`)
+	p.put("sales", `{"at":120000}`+"\n"+`{"at":120000}`+"\n"+`{"at":180000}`)
+	p.awaitRows("SELECT * FROM totals", `{"n":1},{"n":2}`)
 }
 
 func TestRefusedSQLPipelines(t *testing.T) {
@@ -247,6 +276,7 @@ func TestSQLRights(t *testing.T) {
 	as("reader").sql(create, "forbidden")
 	as("admin").sql(lookup, "lacks the read role")
 	as("admin").sql("DROP PIPELIN x", "bad_query")
+	as("admin").sql("-- old\n/* a /* b */ */drop/**/PIPELINE 'x", "bad_query")
 	as("blind").sql(lookup, `no access to topic \"limits\"","line":1,"column":40`)
 	as("blind").sql(create, "forbidden")
 	tenant.sql(`SELECT * FROM "v.ins"`, `did you mean \"v.in\"?`)
