@@ -139,3 +139,30 @@ func TestAPageGoesOnWhereTheLastHasEnded(t *testing.T) {
 		t.Errorf("the records before it were read again: message %d, want %d", got, at.next)
 	}
 }
+
+func (r *batchReader) ReadSince(
+	s record.Stream, offset, end, _ uint64, visit func(record.Section) bool,
+) (uint64, error) {
+	return (&batchReader{sections: r.sections}).Read(s, offset, end, true, visit)
+}
+
+// The search for the end of a range stops inside a batch again and again, and each time the scan decompresses that one.
+func TestAPageKeepsNoBatchThatIsOutOfRange(t *testing.T) {
+	first := newBatchReader(t).sections[0]
+	r := &batchReader{keep: func(record.Section) bool { return true }}
+	for sec := first; sec.Base < 3*seekEndMessages; sec.Base += batchMessages {
+		r.sections = append(r.sections, sec)
+	}
+	times := timeRange{2000, 3000}
+	s := scan{
+		Input:  &Input{source: &query.Source{FromTsMs: &times.fromMs, ToTsMs: &times.toMs}},
+		reader: r, within: &times, proceed: func() error { return nil },
+	}
+	var p scanPage
+	total := uint64(len(r.sections) * batchMessages)
+	at := extent{end: 1, unsought: total - 1}
+	testkit.Must(t, s.fill(&p, &at, scanPageMessages, scanPageBytes))
+	if at.next != total || len(p.messages) > 0 || len(p.bytes) > 0 {
+		t.Errorf("%d messages up to %d, in %d bytes", len(p.messages), at.next, len(p.bytes))
+	}
+}

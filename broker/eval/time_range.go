@@ -147,10 +147,10 @@ func (s *scan) seek(at *extent, sinceMs uint64, wanted func(offset, timeMs, stor
 
 // keepWithin takes those messages from the i-th on out of the page that are not in a range.
 func (p *scanPage) keepWithin(i int, times timeRange) {
-	if i == len(p.messages) {
-		return
+	kept, end := p.messages[:i], 0
+	if i > 0 {
+		end = kept[i-1].end // not where the next begins: a batch also has the bytes of records that were passed over
 	}
-	kept, end := p.messages[:i], p.messages[i].key
 	for _, m := range p.messages[i:] {
 		if times.has(m.timeMs) {
 			kept, end = append(kept, m), m.end
