@@ -66,7 +66,8 @@ type Source struct {
 	Start      string  `json:"start"`       // of a pipeline: "earliest" (also ""), "latest"
 
 	AllowedLatenessMs *int64 `json:"allowed_lateness_ms"` // how far past ToTsMs a partition is read
-	// Without AllowedLatenessMs, a message before ToTsMs is read however late it was stored.
+	// The range is a query's conditions: Partition need not exist, and without AllowedLatenessMs, a message before
+	// ToTsMs is read however late it was stored.
 	ExactRange bool `json:"-"`
 	// No message before this offset is wanted. Unlike Offset, it need not be in a partition.
 	LeastOffset uint64 `json:"-"`

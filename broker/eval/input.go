@@ -25,7 +25,9 @@ func NewInput(q *query.Source, topic *engine.Topic) (Input, error) {
 	in := Input{source: q, topics: []*engine.Topic{topic}, turn: scanPageMessages}
 	first, end := uint32(0), topic.Partitions()
 	if q.Partition != nil {
-		if first = *q.Partition; first >= end {
+		if first = *q.Partition; first >= end && q.ExactRange { // it is only a condition that no message meets
+			return in, nil
+		} else if first >= end {
 			return in, problem.UnknownPartition.With("topic %q has %d partitions", q.Topic, end)
 		}
 		end = first + 1

@@ -53,7 +53,7 @@ func (s sqlServer) send(text string, params []json.RawMessage) (lines []string, 
 	return lines, err
 }
 
-// lacksPartition tells the refusal of _partition = n beyond a topic's partitions, where other engines give no rows.
+// lacksPartition tells the refusal of a pipeline with _partition = n beyond its topic's partitions.
 func lacksPartition(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "unknown_partition")
 }
@@ -69,9 +69,7 @@ func TestServedStatementsAreThoseOfSQLite(t *testing.T) {
 	}
 	r.check = func(s *statement) (int, string) {
 		lines, err := server.send(s.texts[ayder], s.params)
-		if lacksPartition(err) {
-			return -1, ""
-		} else if err != nil {
+		if err != nil {
 			return 0, err.Error()
 		}
 		want, err := other.run(s)
@@ -135,7 +133,8 @@ func TestServedPipelinesAreTheirQueries(t *testing.T) {
 			return -1, ""
 		}
 		name := fmt.Sprint("p", r.checked)
-		if _, err := server.send(s.createPipeline(name), s.params); lacksPartition(err) || (err != nil && endsPipeline(err)) {
+		_, err := server.send(s.createPipeline(name), s.params)
+		if lacksPartition(err) || (err != nil && endsPipeline(err)) {
 			return -1, ""
 		} else if err != nil {
 			return 0, err.Error()

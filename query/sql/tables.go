@@ -69,7 +69,7 @@ func (b *binder) finishTables(c conditions) {
 		t := &b.tables[i]
 		if i < streams {
 			ranges[i].applyTo(&t.Source)
-			t.ExactRange = true
+			t.ExactRange = !b.inPipeline
 		}
 		if t.AllowedLatenessMs != nil && i >= streams {
 			b.fail(t.At, "allowed_lateness does not apply to JOIN TABLE, whose topic is read whole")

@@ -74,6 +74,7 @@ func TestSQLQueries(t *testing.T) {
 	p.sql(`SELECT b.at FROM sales a JOIN sales b ON a.user.country = b.user.country `+
 		`AND b.at BETWEEN a.at + INTERVAL '1 second' AND a.at + INTERVAL '1 minute'`, `"rows":[{"at":61000}]`)
 	p.sql(`SELECT count(*) AS n FROM sales WHERE _time > now() + INTERVAL '1 hour'`, `[{"n":0}]`, `"scanned":0`)
+	p.sql(`SELECT count(*) AS n FROM sales WHERE _partition = 99`, `[{"n":0}]`)
 	p.sql(`SELECT _offset FROM sales WHERE _partition = 0 AND _offset = 1`, `[{"_offset":1}]`, `"scanned":1`)
 	p.sql(`SELECT _offset FROM "sal*" WHERE _offset > 1`, `[{"_offset":2}]`, `"scanned":1`)
 	p.sql(`SELECT _offset FROM sales WHERE _offset > 99`, `"rows":[]`, `"scanned":0`)
