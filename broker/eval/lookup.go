@@ -89,21 +89,10 @@ func (l *tableLoader) loadPage(env *Env, reader Reader, page *scanPage, at *exte
 	return nil
 }
 
-// checkTable refuses a source that cannot be a lookup's table.
-func checkTable(s *query.Source) error {
-	if s.Pattern != "" {
-		return problem.BadQuery.With("JOIN TABLE needs one topic, but %q is a pattern", s.Pattern)
-	}
-	return nil
-}
-
 // loadTable reads all of a source's topic into a table, which then counts against the task's memory. It fails if the
 // time or the memory does not suffice, because a part of a table would give wrong rows.
 func (t *Task) loadTable(source int, w *Worker, table *query.LookupTable) error {
 	in := &t.Inputs[source]
-	if err := checkTable(in.source); err != nil {
-		return err
-	}
 	l, limits := tableLoader{LookupTable: table}, t.limits()
 	l.aim(t.env, in.Topic())
 	reader, page := pausingReader{w.readers[0], t.pause}, &w.pages[0]

@@ -126,7 +126,8 @@ func (c *CSV) appendField(b, text []byte) []byte {
 		case r == ';', r == '\t', r == '\r', r == '\n':
 			beginsCell = c.spreadsheet
 		case beginsCell && !isBlank(r):
-			if beginsCell = false; strings.ContainsRune(formulaSigns, r) {
+			beginsCell = false
+			if strings.ContainsRune(formulaSigns, r) {
 				b = append(b, '\'')
 			}
 		}

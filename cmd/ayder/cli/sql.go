@@ -111,7 +111,9 @@ func runSQL(f *pflag.FlagSet) func(*session, []string) error {
 			return err
 		}
 		body, err := s.evaluate(q, *timeout)
-		if err != nil {
+		if refusal(err).Code == "not_found" {
+			return fmt.Errorf("the server, or the leader of its cluster, is too old for SQL: %w", err)
+		} else if err != nil {
 			return st.pointAt(err)
 		}
 		return s.showResult(body, *partial)

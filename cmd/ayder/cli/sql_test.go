@@ -83,6 +83,13 @@ func TestAStatementMayBeginWithAComment(t *testing.T) {
 	}
 }
 
+func TestAServerWithoutSQLIsNamed(t *testing.T) {
+	_, notices, code := sqlAgainst(t, 404, `{"error":"not_found","message":"There is nothing at this path"}`)
+	if code == 0 || !strings.Contains(notices, "too old for SQL") {
+		t.Errorf("exit status %d, %q", code, notices)
+	}
+}
+
 func TestOnlyHarmlessStatementsAreRetried(t *testing.T) {
 	for text, want := range map[string][2]bool{
 		"-- drop\n/* a\nb */ select 1":         {true, true},
