@@ -44,6 +44,7 @@ func (s *session) nextArgument(args []string) string {
 	if c == nil {
 		return ""
 	}
+	s.command = c
 	flags, _ := s.flags(c)
 	if flags.Parse(append(rest, cursor)) != nil || s.setUp(flags) != nil {
 		return ""
