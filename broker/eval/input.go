@@ -18,6 +18,8 @@ type Input struct {
 	topics  []*engine.Topic // by id
 	extents []extent        // by topic and partition; those of a pattern exist after Open
 	turn    int             // messages of a partition until it is another's turn
+
+	overtaken bool // messages were deleted before the scan came to them
 }
 
 // NewInput finds where a source begins in each partition of its topic. It ends with what is visible now.

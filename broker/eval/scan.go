@@ -196,7 +196,7 @@ func (s *scan) skipDeleted(at *extent) error {
 		return problem.Damaged.With("the message at offset %d of partition %s is missing",
 			at.next, at.appendPosition(nil))
 	}
-	at.next = min(floor, at.end)
+	at.next, s.overtaken = min(floor, at.end), true
 	return nil
 }
 

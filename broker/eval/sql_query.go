@@ -91,6 +91,10 @@ func (q *SQLQuery) warnings(t *Task, rows *query.Rows) (all []string) {
 		if len(t.Inputs[i].topics) == 0 {
 			all = append(all, NoTopicWarning(table.Pattern))
 		}
+		if t.Inputs[i].overtaken && i < len(q.Select.From) {
+			all = append(all, fmt.Sprintf("messages of %q were deleted while the query ran, and are not in the result",
+				table.Topic+table.Pattern))
+		}
 	}
 	if rows.Scanned > 0 && rows.Skipped == rows.Scanned {
 		all = append(all, "no message could be used; if they are Avro or Protobuf, name their format after the "+
