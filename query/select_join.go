@@ -208,6 +208,15 @@ func (o *selectJoinOperator) NextDue(source int) (int64, bool) {
 	return ms, due
 }
 
+// StartAt implements Windowed. All windows up to the watermark count as closed: how far they had trailed it depends on
+// the interval of the definition before.
+func (o *selectJoinOperator) StartAt(source int, watermarkMs int64) {
+	o.joinOperator.StartAt(source, watermarkMs)
+	if o.rest.groups != nil && o.horizon != math.MinInt64 {
+		o.rest.StartAt(0, o.horizon+o.sizeMs)
+	}
+}
+
 // Rewind implements Windowed.
 func (o *selectJoinOperator) Rewind(source int, ms int64) {
 	o.joinOperator.Rewind(source, ms)
