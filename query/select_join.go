@@ -128,11 +128,13 @@ type selectJoinOperator struct {
 	rest    *queryOperator
 	err     error // of the pair at hand
 	loading bool  // the join's state is loaded, and that of rest follows
+
+	workBefore int // on pairs, before those of the message at hand
 }
 
 func newSelectJoinOperator(p *Program, rest *queryOperator) *selectJoinOperator {
 	o := &selectJoinOperator{joinOperator: newJoinOperator(p.join), rest: rest}
-	o.emit = o.takePair
+	o.emit, o.proceeds = o.takePair, o.withinWork
 	o.feed(rest.sql)
 	o.Upgrade()
 	return o
@@ -161,16 +163,38 @@ func (o *selectJoinOperator) takePair(p *pair) bool {
 		}
 		o.out(row)
 	}
-	return true
+	if !p.sides[leftSide].present || !p.sides[rightSide].present { // time has made this row, not the message at hand
+		o.workBefore = o.work()
+	}
+	return o.withinWork()
+}
+
+// pushedWorkMax bounds the work on the pairs of one message, for which other pipelines wait. It is not a time, so that
+// a replay meets it at the same message.
+const pushedWorkMax = 1 << 30
+
+var errPushedWork = errors.New("it has too many partners for the statement's expressions; " +
+	"join by more keys, or within a shorter interval")
+
+func (o *selectJoinOperator) work() int { return o.rest.sql.pairsWork + o.rest.sql.calc.work() }
+
+// withinWork reports whether the message at hand may have another pair.
+func (o *selectJoinOperator) withinWork() bool {
+	if o.work()-o.workBefore > pushedWorkMax {
+		o.err = errPushedWork
+	}
+	return o.err == nil
 }
 
 // Push implements Operator.
 func (o *selectJoinOperator) Push(source int, m *Message, emit func(Row)) error {
+	o.workBefore = o.work()
 	return o.follow(o.joinOperator.Push(source, m, emit), emit)
 }
 
 // PushStray implements Windowed.
 func (o *selectJoinOperator) PushStray(source int, m *Message, emit func(Row)) error {
+	o.workBefore = o.work()
 	return o.follow(o.joinOperator.PushStray(source, m, emit), emit)
 }
 

@@ -1,6 +1,7 @@
 package query_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -167,5 +168,35 @@ func TestAMessageThatIsTooLargeDoesNotSpoilTheNext(t *testing.T) {
 	all := topics{"t": {`"` + strings.Repeat("x", 16<<20) + `"`, `{"value":1}`}}
 	if found, rows := all.run(t, "SELECT value FROM t", query.Limits{}); found.Skipped != 1 || len(rows) != 1 {
 		t.Errorf("got %v, and skipped %d", rows, found.Skipped)
+	}
+}
+
+func TestThePairsOfOneMessageDoLimitedWorkInAPipeline(t *testing.T) {
+	// This counts as 400 MB of work for each megabyte of text, but fails at the first character.
+	const costly = "regexp_matches(a.s || b.s, '^b{100}')"
+	const join = " JOIN t b ON a.k = b.k AND b.at BETWEEN a.at AND a.at + INTERVAL '1 second' "
+	long := strings.Repeat("a", 100_000)
+	for _, statement := range []string{
+		"SELECT a.k FROM t a" + join + "AND " + costly,
+		"SELECT count_if(" + costly + ") FROM t a" + join + "GROUP BY TUMBLE(a.at, INTERVAL '1 second')",
+		"SELECT a.k FROM t a LEFT" + join + "WHERE regexp_matches(concat(a.s, b.s), '^b{100}')",
+	} {
+		op := shop.operator(t, statement)
+		push := func(source, key, ms, count int) (err error) {
+			m := query.Message{Value: fmt.Appendf(nil, `{"k":%d,"at":%d,"s":%q}`, key, ms, long[source*len(long):])}
+			for i := 0; i < count && err == nil; i++ {
+				err = op.Push(source, &m, func(query.Row) {})
+			}
+			return err
+		}
+		// Neither the work of several messages adds up, nor that of rows without a partner.
+		err := errors.Join(push(0, 1, 0, 10), push(1, 1, 0, 5), push(0, 2, 0, 50),
+			push(0, 3, 9000, 50), push(1, 4, 9000, 1))
+		if err != nil {
+			t.Errorf("%s: %v", statement, err)
+		}
+		if err := push(1, 3, 9000, 1); err == nil || !strings.Contains(err.Error(), "too many partners") {
+			t.Errorf("%s: got %v", statement, err)
+		}
 	}
 }
