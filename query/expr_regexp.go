@@ -31,6 +31,26 @@ type pattern struct {
 	global bool
 }
 
+func slowRanges(source string) int {
+	if !ignoresCase.MatchString(source) {
+		return 0
+	}
+	return len(wideRange.FindAllString(source, -1))
+}
+
+// SlowRanges counts the wide ranges of characters in which a call of a regular expression ignores case. Each takes
+// milliseconds to compile. The call has a pattern, but need not be checked.
+func SlowRanges(e *Expr) int {
+	source, optionsAt := string(e.Args[1].Value.text), 3
+	if e.Op == "regexp_matches" {
+		optionsAt = 2
+	}
+	if options, _ := constantText(e, optionsAt, "options"); strings.Contains(options, "i") {
+		source = "(?i)" + source
+	}
+	return slowRanges(source)
+}
+
 // preparePattern compiles the second argument of e, with options that may be the argument at optionsAt.
 func preparePattern(e *Expr, optionsAt int, allowed string) (*pattern, error) {
 	source, err := constantText(e, 1, "pattern")
@@ -65,7 +85,7 @@ func compilePattern(flags, source string) (*pattern, error) {
 		return nil, tooLarge
 	}
 	source = flags + source
-	if ignoresCase.MatchString(source) && len(wideRange.FindAllString(source, -1)) > regexpWideRangesMax {
+	if slowRanges(source) > regexpWideRangesMax {
 		return nil, tooLarge
 	}
 	tree, err := syntax.Parse(source, syntax.Perl)

@@ -131,7 +131,7 @@ func (b *binder) note(e *query.Expr) *query.Expr {
 		f.tables = 1 << e.Table
 	}
 	if isRegexp(e.Op) && len(e.Args) > 1 {
-		f.regexpBytes = max(len(e.Args[1].Value.Text()), regexpBytesMin)
+		f.regexpBytes = max(len(e.Args[1].Value.Text()), regexpBytesMin, query.SlowRanges(e)*slowRangeBytes)
 	}
 	for _, arg := range e.Args {
 		of := b.facts[arg]
@@ -158,8 +158,9 @@ func (b *binder) checkSize(at int, s size) {
 	case s.bytes > constantBytesMax:
 		b.fail(at, "the statement's constants have more than %d bytes, %s", constantBytesMax, expanded)
 	case s.regexpBytes > regexpBytesMax:
-		b.fail(at, "the statement has more than %d regular expressions, or %d bytes of them, %s",
-			regexpBytesMax/regexpBytesMin, regexpBytesMax, expanded)
+		b.fail(at, "the statement has more than %d regular expressions, or %d bytes of them, %s; "+
+			"a wide range of characters that ignores case counts as %d bytes",
+			regexpBytesMax/regexpBytesMin, regexpBytesMax, expanded, slowRangeBytes)
 	}
 }
 

@@ -132,6 +132,8 @@ func TestLimits(t *testing.T) {
 		{lookupsMax, list("SELECT a FROM t %s", "JOIN TABLE l# ON l#._key = a", " "), "more than 8 of JOIN TABLE"},
 		{64, list("SELECT %s FROM t", "regexp_matches(a, '#')", " OR "), "more than 64 regular expressions"},
 		{8, list("SELECT %s FROM t", "regexp_matches(a, '"+repeat("x", 512)+"')", " OR "), "4096 bytes of them"},
+		{16, list("SELECT %s FROM t", "regexp_matches(a, '[一-龥]#', 'i')", " OR "), "a wide range"},
+		{8, list("SELECT %s FROM t", "regexp_extract(a, '(?i)[一-龥][一-龥]#')", " || "), "a wide range"},
 	} {
 		if err := compiles(mustParse(t, c.text(c.most))); err != nil {
 			t.Errorf("%.60s: %v", c.text(c.most), err)

@@ -10,6 +10,7 @@ const (
 	constantBytesMax = 4 << 20 // of all constants, each as often as it is used
 	regexpBytesMax   = 4 << 10 // of all regular expressions, counted likewise: compiling them is slow
 	regexpBytesMin   = 64      // that one counts as, since a{990} is short but compiles to much
+	slowRangeBytes   = 256     // that each of its query.SlowRanges counts as
 	searchedBytesMax = 256     // of the arguments of a search that is folded
 	paramsMax        = 10_000
 	lookupsMax       = 8
