@@ -283,8 +283,18 @@ func (b *binder) expr(n *node, s scope) *query.Expr {
 		return b.apply(n, "case", args[1:]...)
 	case intervalNode:
 		return b.interval(n, args[0])
+	case tryCastNode:
+		return b.tryCast(n, args)
 	}
 	return b.apply(n, n.op, args...)
+}
+
+// tryCast is a cast that gives NULL for a constant which CAST refuses as a mistake. Its type is still checked.
+func (b *binder) tryCast(n *node, args []*query.Expr) *query.Expr {
+	if isConstant(args[0]) && query.CheckExpr(&query.Expr{Op: "cast", Args: args}) != nil {
+		args[0] = b.null(n.at)
+	}
+	return b.apply(n, "cast", args...)
 }
 
 func (b *binder) exprs(nodes []*node, s scope) []*query.Expr {

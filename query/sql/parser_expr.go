@@ -466,6 +466,9 @@ func (p *parser) cast(t token) *node {
 	p.expect("AS")
 	args = append(args, p.typeName()...)
 	p.expect(")")
+	if t.key == "TRY_CAST" {
+		return p.node(t.at, tryCastNode, args...)
+	}
 	return p.node(t.at, "cast", args...)
 }
 

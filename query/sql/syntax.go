@@ -28,6 +28,7 @@ const (
 	betweenNode    = "#between"
 	simpleCaseNode = "#case" // the operand, then as "case"
 	intervalNode   = "#interval"
+	tryCastNode    = "#try_cast"
 	plusNode       = "#plus"
 )
 
