@@ -53,6 +53,9 @@ func (e *ExprError) Error() string { return e.Message }
 // IsLeaf reports whether e is neither an operator nor a function.
 func (e *Expr) IsLeaf() bool { return e.Op[0] == '#' }
 
+// IsCondition reports whether e is a comparison or another operator that gives TRUE, FALSE or NULL.
+func (e *Expr) IsCondition() bool { return functions[e.Op] != nil && functions[e.Op].condition != nil }
+
 // Walk visits e, which may be nil, and everything in it.
 func (e *Expr) Walk(visit func(*Expr)) {
 	if e == nil {

@@ -60,6 +60,12 @@ func checkTimeShift(e *Expr) (evalFunc, error) {
 }
 
 func alwaysTime(e *Expr) bool {
+	switch e.Op {
+	case "cast":
+		return isTimeType(string(e.Args[1].Value.text))
+	case "date", "date_add", "date_trunc", "datetrunc", "time_bucket", "to_timestamp", "strptime", "try_strptime":
+		return true
+	}
 	return e.Op == OpWindowStart || e.Op == OpWindowEnd || (e.Op == OpMeta && e.Name == MetaTime) ||
 		e.Value.kind == Time || readQuoted(e.Value).kind == Time
 }

@@ -62,10 +62,14 @@ func checkLiteral(e *Expr, cast castFunc) error {
 		_, err := ParseInterval(string(arg.Value.text))
 		return exprError(arg, "%v", err)
 	}
-	if strings.HasPrefix(name, "timestamp") || strings.HasPrefix(name, "date") {
+	if isTimeType(name) {
 		return notATimeError(arg)
 	}
 	return nil
+}
+
+func isTimeType(name string) bool {
+	return strings.HasPrefix(name, "timestamp") || strings.HasPrefix(name, "date")
 }
 
 func notATimeError(e *Expr) error {

@@ -118,6 +118,10 @@ func init() {
 		"array_length":  {takes: "j", eval: evalLength},
 		"list_contains": {takes: "ja", eval: evalContains},
 
+		"date":         {takes: "t", eval: func(c *calculator, args []Value) Value { return castToDate(c, &args[0]) }},
+		"date_add":     {takes: "td", eval: evalDateAdd},
+		"dayname":      {takes: "t", eval: namer("Monday")},
+		"monthname":    {takes: "t", eval: namer("January")},
 		"date_trunc":   {takes: "st", prepare: prepareDateTrunc},
 		"date_diff":    {takes: "stt", prepare: prepareDateDiff},
 		"date_part":    {takes: "sw", prepare: prepareDatePart},
@@ -135,7 +139,9 @@ func init() {
 	}
 	for alias, name := range map[string]string{
 		"ceiling": "ceil", "power": "pow", "len": "length", "substr": "substring", "instr": "strpos",
-		"datediff": "date_diff",
+		"datediff": "date_diff", "datetrunc": "date_trunc", "datepart": "date_part", "try_strptime": "strptime",
+		"dayofmonth": "day", "weekday": "dayofweek", "weekofyear": "week",
+		"char_length": "length", "array_contains": "list_contains",
 	} {
 		functions[alias] = functions[name]
 	}

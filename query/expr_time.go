@@ -137,3 +137,10 @@ func evalEpochMs(_ *calculator, args []Value) Value {
 }
 
 func evalToTimestamp(_ *calculator, args []Value) Value { return fromMicros(Time, args[0].Float()*1e6) }
+
+func evalDateAdd(_ *calculator, args []Value) Value { return calculateTimes('+', args[0], args[1]) }
+
+// namer gives the part of a time that a layout of package time names.
+func namer(layout string) evalFunc {
+	return func(c *calculator, args []Value) Value { return c.text(args[0].utc().AppendFormat(c.texts, layout)) }
+}

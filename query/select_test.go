@@ -491,3 +491,10 @@ func TestAJoinWithALongerIntervalDoesNotOpenAClosedWindowAgain(t *testing.T) {
 		t.Errorf("got %v, want %v", rows, want)
 	}
 }
+
+func TestTheSumOfAConditionCountsTheRowsThatMeetIt(t *testing.T) {
+	_, rows := shop.run(t, "SELECT sum(quantity > 1) AS a, sum(at IN (5, 6)) AS b FROM orders", query.Limits{})
+	if !slices.Equal(rows, []string{`{"a":2,"b":0}`}) {
+		t.Errorf("got %v", rows)
+	}
+}

@@ -228,6 +228,7 @@ func textForms() []*form {
 		operator("s", precConcat, "'at ' || CAST({t} AS VARCHAR)", unsaid),
 		atom("s", "concat_ws({c}, {s}, {i}, {s})", unsaid),
 		atom("i", "len({s})", "length({0})"),
+		atom("i", "char_length({s})", "length({0})"),
 		atom("i", "instr({s}, {c})", ""),
 		atom("s", "substr({s}, {o}, {k})", ""),
 		atom("s", "left({s}, {k})", "substr({0}, 1, {1})"),
@@ -273,6 +274,16 @@ func timeForms() []*form {
 		operator("i", precMultiply, "date_diff('minute', {M}, {M}) % 1000", unsaid),
 		atom("i", "date_diff('week', {M}, {M})", unsaid),
 		atom("i", "datediff('month', {M}, {M})", unsaid),
+		atom("s", "date({M})::VARCHAR", unsaid),
+		atom("t", "date_add({M}, INTERVAL 90 MINUTES)", unsaid),
+		atom("t", "datetrunc('hour', {M})", unsaid),
+		atom("t", "try_strptime(strftime({M}, '%d.%m.%Y'), '%d.%m.%Y')", unsaid),
+		atom("s", "dayname({M})", unsaid),
+		atom("s", "monthname({M})", unsaid),
+		atom("i", "datepart('hour', {M})", unsaid),
+		atom("i", "dayofmonth({M})", unsaid),
+		atom("i", "weekday({M})", unsaid),
+		atom("i", "weekofyear({M})", unsaid),
 		operator("v", precMultiply, "{v9} * {k}", ""),
 		operator("v", precNegate, "- {v10}", ""),
 	}
@@ -301,6 +312,7 @@ var conversionForms = []*form{
 	atom("i", "array_length({a})", "json_array_length({0})"),
 	atom("i", "len({a})", "json_array_length({0})"),
 	atom("b", "list_contains({a}, {k})", unsaid),
+	atom("b", "array_contains({a}, {k})", unsaid),
 	atom("b", "contains({a}, {k})", "instr({0}, {1}) > 0"),
 }
 

@@ -148,7 +148,8 @@ func (b *binder) aggregateCall(n *node, s scope) query.AggregateCall {
 	case isConstant(first) && first.Value.Kind() == query.String && slices.Contains(ofNumbers, call.Name):
 		b.fail(first.At, "%s needs numbers, and %s is text: write a column without single quotes",
 			n.name, brief(first.Text))
-	case call.Name == "count_if": // a sum, because it is NULL where no condition is true or false
+	case call.Name == "count_if", call.Name == "sum" && first.IsCondition():
+		// A sum, because it is NULL where no condition is true or false.
 		one, zero := b.constant(n, query.IntValue(1)), b.constant(n, query.IntValue(0))
 		call.Name = "sum"
 		call.Args[0] = b.apply(n, "case", first, one, b.apply(n, "not", first), zero, b.null(n.at))

@@ -149,6 +149,8 @@ var otherFunctions = func() map[string]string {
 		{"rollup cube grouping", "run one query for each grouping"},
 		{"unnest explode", "a message gives one row. Name an element as items[1]"},
 		{"random uuid gen_random_uuid", "the same messages must give the same rows"},
+		{"json_extract json_extract_string json_value", "write a nested field as a.b, and an element as a[1]"},
+		{"string_split str_split split", "write split_part(text, separator, n)"},
 		{"any some", "write IN (...)"},
 		{"row struct_pack list_value", "name each value by itself"},
 	} {
