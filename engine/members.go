@@ -270,6 +270,9 @@ func (g *Memberships) Outdated(m *Membership) bool { return len(g.resized(m)) > 
 // resized is what the catalogue says of those topics.
 func (g *Memberships) resized(m *Membership) (list []topicSize) {
 	for i := range m.topics {
+		if t := g.engine.TopicByID(m.topics[i].id); t != nil && len(m.topics[i].shares) == int(t.Partitions()) {
+			continue // Among thousands of topics, looking up each name would take milliseconds.
+		}
 		if id, n := g.sizeOf(m.topics[i].name); id != m.topics[i].id || int(n) != len(m.topics[i].shares) {
 			list = append(list, topicSize{m.topics[i].name, id, n})
 		}

@@ -121,6 +121,8 @@ func (m *Membership) apply(c *membersCommand) error {
 		m.release(int32(i), c.acknowledged)
 	case membersMatched:
 		m.addTopics(c.topics)
+		m.pruneAmong(c.topics)
+		return nil
 	case membersTopics:
 		for i := range c.topics {
 			at, ok := m.topic(c.topics[i].name)
@@ -144,6 +146,22 @@ func (m *Membership) prune() {
 	}
 	clear(m.topics[len(kept):])
 	m.topics = kept
+}
+
+// pruneAmong is prune for a command that has changed only these topics, and no member.
+func (m *Membership) pruneAmong(changed []topicSize) {
+	unhandled := map[string]bool{}
+	for _, t := range changed {
+		handles := func(a Member) bool {
+			return slices.Contains(a.Topics, t.name) || (t.id != 0 && a.Pattern.Matches(t.name))
+		}
+		if !slices.ContainsFunc(m.members, handles) {
+			unhandled[t.name] = true
+		}
+	}
+	if len(unhandled) > 0 {
+		m.topics = slices.DeleteFunc(m.topics, func(t sharedTopic) bool { return unhandled[t.name] })
+	}
 }
 
 func (m *Membership) join(c *membersCommand) error {

@@ -46,6 +46,24 @@ func (w *world) match() *Membership {
 	}
 }
 
+func TestANewTopicAllocatesNothingForTheOthers(t *testing.T) {
+	w := newWorld(t, Config{Shards: 1})
+	const topics = 1000
+	for i := range topics {
+		w.topic(fmt.Sprint("o.", i), 1)
+	}
+	testkit.Must(t, w.joinPattern("a", "o.*", "o.*"))
+	n := 0
+	allocations := testing.AllocsPerRun(5, func() {
+		n++
+		w.topic(fmt.Sprint("o.new", n), 1)
+		w.match()
+	})
+	if allocations > topics/2 {
+		t.Errorf("one more of %d topics takes %v allocations", topics, allocations)
+	}
+}
+
 func TestAPrincipalSurvivesAReplayAndACheckpoint(t *testing.T) {
 	w := newWorld(t, Config{Shards: 1})
 	w.join("first", "listing", "t")

@@ -388,8 +388,14 @@ func (m *Membership) clone() *Membership {
 	c := *m
 	c.members = slices.Clone(m.members)
 	c.topics = slices.Clone(m.topics)
+	all := make([]share, 0, m.size()) // one allocation, however many topics there are
 	for i := range c.topics {
-		c.topics[i].shares = slices.Clone(c.topics[i].shares)
+		if t := &c.topics[i]; len(t.shares) > 0 {
+			all = append(all, t.shares...)
+			t.shares = slices.Clip(all[len(all)-len(t.shares):])
+		} else {
+			t.shares = nil
+		}
 	}
 	return &c
 }
