@@ -20,6 +20,14 @@ func (b *Broker) RequirePatterns() error {
 	return b.options.require(raftlog.FeaturePatterns)
 }
 
+// RequireExclusions refuses a member whose pattern has exclusions while some node could not apply its join.
+func (b *Broker) RequireExclusions(glob string) error {
+	if _, excludes := engine.CutExclusions(glob); !excludes {
+		return nil
+	}
+	return b.options.require(raftlog.FeatureJournals)
+}
+
 // match leaves out a topic that is still being moved here, which would fail the polls of all others.
 func (ms *Members) match(m *engine.Membership) (_ engine.Change, more bool, _ error) {
 	if change, err := ms.storePatterns(m); err != nil || change.Batch() != nil {

@@ -190,17 +190,17 @@ func (r *Request) CanAccessAll(names []string) bool {
 // Pattern returns the part of a glob that the token can access. It refuses one of which that is nothing, whatever
 // topics there are.
 func (r *Request) Pattern(glob string) (*engine.Pattern, error) {
-	switch {
+	switch included, _ := engine.CutExclusions(glob); {
 	case !engine.ValidGlob(glob):
 		return nil, problem.BadTopic.With("a pattern must be 1 to 249 characters of A-Z a-z 0-9 . _ - and *; " +
-			"the only wildcard is *, for any run of characters, dots included, as in orders.*")
-	case engine.NamesDeadLetters(glob):
+			"the only wildcard is *, for any run of characters, dots included, as in orders.* or orders.*,-orders.dlq")
+	case engine.NamesDeadLetters(included):
 		return nil, problem.BadTopic.With("no pattern matches a topic that ends in .dead; read those by name")
 	}
 	var within []string
 	prefix, goesOn := engine.CutGlob(glob)
 	for _, g := range r.narrow(prefix) {
-		if !g.Exact && goesOn && engine.ValidGlob(g.Name+"*") {
+		if !g.Exact && goesOn && engine.ValidName(g.Name+"a") {
 			within = append(within, g.Name+"*")
 		} else if engine.ValidName(g.Name) && engine.MatchesGlob(glob, g.Name) {
 			within = append(within, g.Name)

@@ -46,8 +46,12 @@ func (m *membership) describe(ctx context.Context) ([]groupPartition, error) {
 }
 
 func (g *Group) reads(topic string) bool {
-	matches, _ := path.Match(g.Pattern, topic) // The server has accepted the pattern.
-	return (matches && !strings.HasSuffix(topic, ".dead")) || slices.Contains(g.Topics, topic)
+	matches := func(glob string) bool {
+		is, _ := path.Match(glob, topic) // The server has accepted the pattern.
+		return is
+	}
+	globs := append(strings.Split(g.Pattern, ",-"), "*.dead")
+	return (matches(globs[0]) && !slices.ContainsFunc(globs[1:], matches)) || slices.Contains(g.Topics, topic)
 }
 
 // find asks where the partitions end now, unless that is known.

@@ -55,12 +55,18 @@ func groupPath(name string) string { return "/broker/groups/" + url.PathEscape(n
 // post makes a call whose response may have a generation. Of a heartbeat, that is the last in which partitions may have
 // moved, if the server tells.
 func (m *membership) post(ctx context.Context, call string, body object) (generation uint64, _ error) {
-	var now struct{ Generation, Rebalanced uint64 }
+	var now struct {
+		Generation, Rebalanced uint64
+		Warning                string
+	}
 	sentAt := time.Now()
 	body["member"] = m.id
 	err := m.client.post(ctx, m.address(Request{}, call), body, &now)
 	if err == nil {
 		m.renewedAt.Store(&sentAt)
+	}
+	if now.Warning != "" && !m.joined {
+		m.client.warn("group %s: %s", m.group.Name, now.Warning)
 	}
 	return cmp.Or(now.Rebalanced, now.Generation), err
 }

@@ -3916,7 +3916,7 @@ components:
             last_contact_ms: {type: integer, format: int64, description: 'absent until this leader has heard from the remote'}
     LinkShown: {allOf: [{$ref: '#/components/schemas/OK'}, {$ref: '#/components/schemas/Link'}]}
     LinkPositions: {type: array, items: {type: object, properties: {next: {type: integer, format: int64}, sum: {type: integer, format: int64}, lost: {type: integer, format: int64}, trail: {type: string}}}}
-    Pattern: {type: string, pattern: '^[A-Za-z0-9._*-]{1,249}$', description: 'The topics that match and that the token may read, except those that end in `.dead`. A star is any run of characters. With more than 20,000 topics or 50,000 partitions, 409 `limit_reached`', examples: ['orders.*']}
+    Pattern: {type: string, maxLength: 249, pattern: '^[A-Za-z0-9._*-]+(,-[A-Za-z0-9._*-]+)*$', description: 'The topics that match and that the token may read, except those that end in `.dead`. A star is any run of characters. After a pattern with a star, each `,-` begins one to exclude, as in `orders.*,-orders.dlq`. With more than 20,000 topics or 50,000 partitions, 409 `limit_reached`', examples: ['orders.*']}
     Name: {type: string, pattern: '^[A-Za-z0-9._-]{1,249}$'}
     GroupName: {type: string, minLength: 1, maxLength: 249, description: 'up to 249 bytes of UTF-8 without control characters, and not one or two dots. Percent-encode it in a path'}
     OK: {type: object, required: [ok], properties: {ok: {type: boolean, x-const: true}}}

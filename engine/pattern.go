@@ -16,12 +16,30 @@ type Pattern struct {
 	Within []string // names, and prefixes with a star behind them; sorted, at least one
 }
 
-const wildcard = "*"
+const (
+	wildcard  = "*"
+	exclusion = ",-" // begins a glob of names to leave out
+)
 
 var errPattern = errors.New("invalid pattern")
 
-// ValidGlob reports whether text is a topic's name, in which a star stands for any run of characters.
-func ValidGlob(text string) bool { return ValidName(strings.ReplaceAll(text, wildcard, "a")) }
+// ValidGlob reports whether text is a topic's name, in which a star stands for any run of characters. One with a star
+// may go on with exclusions, as in "orders.*,-orders.dlq,-*.test".
+func ValidGlob(text string) bool {
+	for part := range strings.SplitSeq(text, exclusion) {
+		if !ValidName(strings.ReplaceAll(part, wildcard, "a")) {
+			return false
+		}
+	}
+	included, excludes := CutExclusions(text)
+	return len(text) <= NameBytesMax && (!excludes || strings.Contains(included, wildcard))
+}
+
+// CutExclusions returns a glob without its exclusions, and whether it had any.
+func CutExclusions(glob string) (included string, excludes bool) {
+	included, _, excludes = strings.Cut(glob, exclusion)
+	return included, excludes
+}
 
 // CutGlob returns what all names begin with that match a glob, and whether they may go on after that.
 func CutGlob(glob string) (prefix string, goesOn bool) {
@@ -29,8 +47,19 @@ func CutGlob(glob string) (prefix string, goesOn bool) {
 	return prefix, goesOn
 }
 
-// MatchesGlob needs no backtracking, since the first place for each piece leaves the most for the others.
+// MatchesGlob reports whether a name matches a glob, and none of its exclusions.
 func MatchesGlob(glob, name string) bool {
+	part, rest, more := strings.Cut(glob, exclusion)
+	matches := matchesStars(part, name)
+	for matches && more {
+		part, rest, more = strings.Cut(rest, exclusion)
+		matches = !matchesStars(part, name)
+	}
+	return matches
+}
+
+// matchesStars needs no backtracking, since the first place for each piece leaves the most for the others.
+func matchesStars(glob, name string) bool {
 	piece, glob, more := strings.Cut(glob, wildcard)
 	name, found := strings.CutPrefix(name, piece)
 	if !more {
@@ -58,7 +87,7 @@ func (p *Pattern) Matches(topic string) bool {
 }
 
 func (p *Pattern) reaches(name string) bool {
-	return slices.ContainsFunc(p.Within, func(names string) bool { return MatchesGlob(names, name) })
+	return slices.ContainsFunc(p.Within, func(names string) bool { return matchesStars(names, name) })
 }
 
 // mayOverlap is false only if no name matches both. Of two prefixes that share names, one begins with the other.

@@ -1,6 +1,9 @@
 package plain
 
 import (
+	"fmt"
+	"strings"
+
 	"ayder/broker/eval"
 	"ayder/engine"
 )
@@ -16,4 +19,19 @@ func (r *Request) hintIfUnmatched(p *engine.Pattern) string {
 		}
 	}
 	return eval.NoTopicWarning(p.Glob)
+}
+
+// hintIfReadAgain is for a dead-letter topic that the obvious pattern for its source would match too. That is the
+// source's name up to its last separator that both share.
+func hintIfReadAgain(topic, dead string) string {
+	for end := len(topic); !engine.NamesDeadLetters(dead); {
+		if end = strings.LastIndexAny(topic[:end], ".-_"); end < 0 {
+			break
+		}
+		if prefix := topic[:end+1]; strings.HasPrefix(dead, prefix) {
+			return fmt.Sprintf("readers of the pattern %s* would get the dead letters again: "+
+				"end the name in .dead, or have them read %[1]s*,-%s", prefix, dead)
+		}
+	}
+	return ""
 }

@@ -144,6 +144,9 @@ func ConfigureQueue(r *Request) (any, error) {
 	topic, group := r.Path["topic"], r.Path["group"]
 	s, created, err := r.Call.ConfigureQueue(topic, group, start == "latest", q.edit)
 	a := queueSet{Topic: topic, Group: group, Settings: queueSettings(s), Warning: unitWarning(r.Body, "lease_ms")}
+	if q.DeadTopic != nil {
+		a.Warning = cmp.Or(a.Warning, hintIfReadAgain(topic, *q.DeadTopic))
+	}
 	if q.Start != nil && !created { // not refused, because a program may send the same request at each start
 		a.Warning = "the group exists, so start has no effect: purge it to skip its jobs, or delete it to start over"
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/client"
 	"ayder/cmd/ayder/cli"
 	"ayder/test/testkit"
 )
@@ -58,6 +59,33 @@ func TestOneTokensStreamsLeaveRoomForOthers(t *testing.T) {
 	bob.put("bob.2", `"still"`)
 	theirs("still")
 	ann.do("GET /broker/consume?pattern=ann.*", "limit_reached", "8192 partitions", "matches 10 and 9100")
+}
+
+func TestPatternCanExcludeADeadLetterTopic(t *testing.T) {
+	p, _ := startPatternTest(t)
+	p.put("o.eu", `"order"`)
+	p.put("o.dlq", `"letter"`)
+	p.do(`PUT /broker/queues/o.eu/q {"dead_letter_topic":"o.dlq"}`, "o.*,-o.dlq")
+	p.do(`PUT /broker/queues/o.eu/q {"dead_letter_topic":"o.dead"}`, "!warning")
+	p.do(`PUT /broker/queues/o.eu/q {"dead_letter_topic":"letters"}`, "!warning")
+	p.do("GET /broker/consume?pattern=o.*&until=end", "order", "letter")
+	p.do("GET /broker/consume?pattern=o.*,-x,-*.dl*,-*.dead&until=end", "order", "!letter")
+	p.do(`POST /broker/groups/g/join {"pattern":"o.*,-o.dlq"}`, "o.eu", `!"o.dlq"`)
+	p.sql(`SELECT count(*) FROM "o.*,-o.dlq"`, "[[1]]")
+	for _, bad := range []string{"o.*,", "o.*,-", "o.*,o.dlq", ",-o.*", "o.eu,-o.*"} {
+		p.do("GET /broker/consume?pattern="+bad, "bad_topic")
+	}
+
+	library, err := client.New(p.addr, client.Options{Token: "dev"})
+	testkit.Must(t, err)
+	defer library.Close()
+	var got string
+	for r, err := range library.NewConsumer(client.Group{Name: "h", Pattern: "o.*,-o.dlq", UntilEnd: true}).
+		Records(t.Context()) {
+		testkit.Must(t, err)
+		got += string(r.Value)
+	}
+	p.has(got, "order", "!letter")
 }
 
 func TestUnmatchedPatternGetsAHint(t *testing.T) {

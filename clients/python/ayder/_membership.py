@@ -1,6 +1,7 @@
 """Joins a group, keeps the session alive, and leaves."""
 
 import json
+import logging
 import math
 import os
 from collections.abc import Mapping, Sequence
@@ -12,7 +13,7 @@ from time import monotonic
 from typing import Any, Literal, NamedTuple
 from urllib.parse import quote
 
-from ._errors import AyderError, ServerError
+from ._errors import AyderError, ServerError, log
 from ._io import Changes, Signal
 from ._pages import Place, place_of
 from ._resets import OnReset
@@ -77,7 +78,8 @@ class Group:
     def reads(self, topic: str) -> bool:
         if self.pattern is None:
             return topic in self.topics
-        return fnmatchcase(topic, self.pattern) and not topic.endswith(".dead")
+        included, *excluded = self.pattern.split(",-")
+        return fnmatchcase(topic, included) and not any(fnmatchcase(topic, glob) for glob in [*excluded, "*.dead"])
 
 
 class GroupPartition(NamedTuple):
@@ -193,4 +195,6 @@ class Membership:
         sent_at = monotonic()
         state = await self._transport.do(replace(self.call(verb, {"member": self.id, **fields}), **how))
         generation, self._renewed_at = int(state["rebalanced" if "rebalanced" in state else "generation"]), sent_at
+        if state.get("warning") and not self.joined:
+            log(logging.WARNING, "group %s: %s", self._group.name, state["warning"])
         return generation

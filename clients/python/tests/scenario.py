@@ -122,7 +122,7 @@ def latest(client: ayder.Client) -> None:
 
 
 def pattern(client: ayder.Client, server: str) -> None:
-    added, matching = topic + ".new", ayder.Pattern(topic + "*")
+    added, matching = topic + ".new", ayder.Pattern(topic + "*,-*.dlq")
 
     def fill(*values: str) -> None:
         client.create_topic(added, partitions=1)

@@ -19,14 +19,21 @@ export interface Group {
 
 function reads({ topics, pattern }: Group, topic: string): boolean {
   if (pattern === undefined) return topics.includes(topic);
-  const glob = new RegExp(`^${pattern.replaceAll(".", "\\.").replaceAll("*", ".*")}$`);
-  return glob.test(topic) && !topic.endsWith(".dead");
+  const matches = (glob: string) => new RegExp(`^${glob.replaceAll(".", "\\.").replaceAll("*", ".*")}$`).test(topic);
+  const [included = "", ...excluded] = pattern.split(",-");
+  return matches(included) && ![...excluded, "*.dead"].some(matches);
 }
 
 /** The end of a partition, and how far the group has committed there. */
 export interface GroupPartition extends TopicPartition {
   end: bigint;
   committed: bigint;
+}
+
+interface Renewal {
+  generation: Int64;
+  rebalanced?: Int64;
+  warning?: string;
 }
 
 interface Description {
@@ -74,7 +81,8 @@ export class Membership {
   async #renew(verb: string, fields: object, signal: AbortSignal): Promise<bigint> {
     const sentAt = performance.now();
     const { member } = this.group;
-    const state = await this.post<{ generation: Int64; rebalanced?: Int64 }>(verb, { member, ...fields }, { signal });
+    const state = await this.post<Renewal>(verb, { member, ...fields }, { signal });
+    if (state.warning && !this.hasJoined) this.transport.warn(`a member of ${this.group.name}: ${state.warning}`);
     this.#renewedAt = Math.max(this.#renewedAt, sentAt);
     return BigInt(state.rebalanced ?? state.generation);
   }

@@ -49,7 +49,7 @@ function steps(server: string, topic: string): Record<string, () => Promise<void
       }
     },
     async pattern() {
-      const [added, pattern] = [`${topic}.new`, `${topic}*`];
+      const [added, pattern] = [`${topic}.new`, `${topic}*,-*.dlq`];
       const fill = async (...values: string[]) => {
         await client.createTopic(added, { partitions: 1 });
         for (const value of values) await client.produce(added, value);
