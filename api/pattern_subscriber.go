@@ -6,9 +6,9 @@ import (
 	"math"
 
 	"ayder/api/page"
+	"ayder/api/plain"
 	"ayder/api/wire"
 	"ayder/broker"
-	"ayder/broker/eval"
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/budget"
@@ -100,7 +100,7 @@ func (sub *patternSubscriber) start(x *exchange) (reply, error) {
 		head.contentType = wire.EventsType
 	}
 	if len(sub.topics) == 0 {
-		head.header = "Ayder-Warning: " + eval.NoTopicWarning(sub.pattern.Glob) + "\r\n"
+		head.header = "Ayder-Warning: " + plain.UnmatchedHint(sub.pattern.Glob) + "\r\n"
 	}
 	return l.beginStreamWith(x, head, sub), nil
 }

@@ -98,11 +98,16 @@ func (r *retention) retainSome() (done bool) {
 	return done
 }
 
-// SetRetention changes the policy of a partition, a topic or all topics, and returns the resulting policy.
+// SetRetention changes the policy of a partition, a topic, a pattern or all topics, and returns the resulting policy.
 func (c *Call) SetRetention(u engine.RetentionUpdate) (now engine.Policy, err error) {
 	err = c.write(Catalogue, func(l *Loop) (command, error) {
 		if err := l.broker.options.require(raftlog.FeatureUnfinished); err != nil && u.OnlyUnfinished {
 			return command{}, err
+		}
+		if u.Scope == engine.ByPattern {
+			if err := c.admitPatternPolicy(&u); err != nil {
+				return command{}, err
+			}
 		}
 		open, err := l.batches.batchFor(aof.NoWrites, commandBytes)
 		if err != nil {
@@ -115,7 +120,7 @@ func (c *Call) SetRetention(u engine.RetentionUpdate) (now engine.Policy, err er
 			return command{}, topicError(err, string(u.Topic))
 		}
 		cmd := command{batch: open.batch, concern: l.CommandConcern()}
-		if u.Scope != engine.EveryTopic {
+		if u.Scope == engine.OneTopic || u.Scope == engine.OnePartition {
 			cmd.target = l.engine.Topic(u.Topic).Partition(u.Partition)
 		}
 		cmd.applied = func() { now = policyAfter(l.engine, &u, cmd.target) }
@@ -126,8 +131,11 @@ func (c *Call) SetRetention(u engine.RetentionUpdate) (now engine.Policy, err er
 
 // policyAfter returns the policy at the level that u changed. p is a partition of its topic.
 func policyAfter(e *engine.Engine, u *engine.RetentionUpdate, p *engine.Partition) engine.Policy {
-	if u.Scope == engine.EveryTopic {
+	switch u.Scope {
+	case engine.EveryTopic:
 		return e.DefaultPolicy()
+	case engine.ByPattern:
+		return e.PolicyOfGlob(u.Glob)
 	}
 	switch t := e.TopicByID(p.Stream().Topic); {
 	case t == nil:

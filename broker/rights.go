@@ -246,6 +246,12 @@ func allowsPattern(gs auth.Grants, role auth.Role, p *engine.Pattern) bool {
 	})
 }
 
+// CoversGlob reports whether the token can access all that a glob with a star could ever match.
+func (r *Request) CoversGlob(glob string) bool {
+	prefix, _ := engine.CutGlob(glob)
+	return r.grants().AllowsPrefix(r.role|auth.Any, prefix)
+}
+
 // CanAccessSome reports whether the token can access some name that begins with prefix.
 func (r *Request) CanAccessSome(prefix string) bool { return len(r.narrow(prefix)) > 0 }
 

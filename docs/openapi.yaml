@@ -2450,6 +2450,7 @@ paths:
                               type: object
                               description: the partition's own policy, if it has one; a limit that is not 0 overrides the topic's
                               properties: {ttl_ms: {type: integer, format: int64}, max_bytes: {type: integer, format: int64}}
+                      pattern_retention: {type: object, description: 'the limits that patterns set for this topic, if any', required: [ttl_ms, max_bytes], properties: {ttl_ms: {type: integer, format: int64}, max_bytes: {type: integer, format: int64}}}
                       default_retention:
                         type: object
                         description: the policy for all topics, if there is one; it applies where the topic's limit is 0
@@ -2581,7 +2582,98 @@ paths:
                   freed_bytes: {type: integer, format: int64, description: "their size before compression, like the topic's `bytes`; disk space is reclaimed in the background"}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
+  /broker/delete-topics:
+    get:
+      operationId: previewDeletion
+      tags: [topics]
+      summary: Show which topics a pattern would delete
+      description: It lists up to 10,000 topics that the token administers, oldest first, and deletes nothing.
+      x-role: admin
+      parameters:
+        - {name: pattern, in: query, required: true, schema: {$ref: '#/components/schemas/Pattern'}}
+      responses:
+        '200':
+          description: The topics
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [ok, pattern, topics, truncated]
+                properties:
+                  ok: {type: boolean, x-const: true}
+                  pattern: {type: string}
+                  topics: {type: array, items: {$ref: '#/components/schemas/TopicSize'}}
+                  truncated: {type: boolean, description: 'more topics match, which this `confirm` does not delete'}
+                  confirm: {type: string, description: if some topic matches}
+                  warning: {type: string, description: if none does}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: deleteTopics
+      tags: [topics]
+      summary: Delete the topics that a preview has shown
+      description: |
+        It never deletes a topic that was created later, even under the same name. It gets 400 if the pattern or the token's rights
+        to it are not those of the preview, or if a restore has lost the preview's newest topic.
+
+        Topics are deleted 100 at a time. If a request fails, some may be gone, and it is safe to repeat it.
+      x-role: admin
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [pattern, confirm]
+              properties:
+                pattern: {$ref: '#/components/schemas/Pattern'}
+                confirm: {type: string, description: from the preview}
+      responses:
+        '200':
+          description: The topics that were deleted
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [ok, pattern, topics]
+                properties:
+                  ok: {type: boolean, x-const: true}
+                  pattern: {type: string}
+                  topics: {type: array, items: {$ref: '#/components/schemas/TopicSize'}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
   /broker/retention:
+    get:
+      operationId: listRetention
+      tags: [topics]
+      summary: List the retention of patterns, and that of all topics
+      description: It lists the patterns that lie within the token's names, in the order in which they take precedence.
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/max_age_ms'
+        - $ref: '#/components/parameters/min_batch_id'
+      responses:
+        '200':
+          description: The policies
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [ok, patterns, default_retention]
+                properties:
+                  ok: {type: boolean, x-const: true}
+                  patterns:
+                    type: array
+                    items:
+                      type: object
+                      required: [pattern, ttl_ms, max_bytes]
+                      properties: {pattern: {type: string}, ttl_ms: {type: integer, format: int64}, max_bytes: {type: integer, format: int64}}
+                  default_retention: {type: object, required: [ttl_ms, max_bytes], properties: {ttl_ms: {type: integer, format: int64}, max_bytes: {type: integer, format: int64}}}
+                  role: {const: follower}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
     post:
       operationId: setRetention
       tags: [topics]
@@ -2590,6 +2682,10 @@ paths:
         Sets the limits for a partition, a topic, or with the topic `*` all current and future topics. For each limit, the most
         specific one that is set applies. 0 clears a limit, and an omitted one is unchanged. To exempt a topic from the `*` limit,
         give it one that it will never reach.
+
+        `pattern`, instead of `topic`, sets them for all current and future topics that match. It ranks below a topic and above `*`.
+        Among patterns, the longest text before the first star wins, then the longest pattern, then the first in the alphabet.
+        The token must administer all names that begin with that text. Up to 4,096 patterns can have limits, and 16 with the same text.
 
         The leader applies the limits every few seconds. `ttl_ms` counts from when a message was written, not from its `ts_ms`.
         For a delayed message it counts from when that is due, and the later messages of its partition stay as long.
@@ -2604,9 +2700,10 @@ paths:
             schema:
               type: object
               additionalProperties: false
-              required: [topic]
+              description: It needs either `topic` or `pattern`.
               properties:
                 topic: {oneOf: [{$ref: '#/components/schemas/Name'}, {const: '*'}]}
+                pattern: {$ref: '#/components/schemas/Pattern'}
                 partition: {type: integer, format: int64, minimum: -1, description: 'only this one; not with `*`. -1 is the same as omitted'}
                 retain: {$ref: '#/components/schemas/Retain'}
                 ttl_ms: {type: integer, format: int64, minimum: 0}
@@ -2618,8 +2715,9 @@ paths:
             application/json:
               schema:
                 type: object
-                required: [ok, topic, ttl_ms, max_bytes]
+                required: [ok, ttl_ms, max_bytes]
                 properties:
+                  pattern: {type: string, description: 'instead of `topic`, if the request had one'}
                   ok: {type: boolean, x-const: true}
                   topic: {type: string}
                   partition: {type: integer, format: int64}
@@ -3917,6 +4015,7 @@ components:
     LinkShown: {allOf: [{$ref: '#/components/schemas/OK'}, {$ref: '#/components/schemas/Link'}]}
     LinkPositions: {type: array, items: {type: object, properties: {next: {type: integer, format: int64}, sum: {type: integer, format: int64}, lost: {type: integer, format: int64}, trail: {type: string}}}}
     Pattern: {type: string, maxLength: 249, pattern: '^[A-Za-z0-9._*-]+(,-[A-Za-z0-9._*-]+)*$', description: 'The topics that match and that the token may read, except those that end in `.dead`. A star is any run of characters. After a pattern with a star, each `,-` begins one to exclude, as in `orders.*,-orders.dlq`. With more than 20,000 topics or 50,000 partitions, 409 `limit_reached`', examples: ['orders.*']}
+    TopicSize: {type: object, required: [topic, messages, bytes], properties: {topic: {type: string}, messages: {type: integer, format: int64}, bytes: {type: integer, format: int64}}}
     Name: {type: string, pattern: '^[A-Za-z0-9._-]{1,249}$'}
     GroupName: {type: string, minLength: 1, maxLength: 249, description: 'up to 249 bytes of UTF-8 without control characters, and not one or two dots. Percent-encode it in a path'}
     OK: {type: object, required: [ok], properties: {ok: {type: boolean, x-const: true}}}
@@ -4599,6 +4698,7 @@ components:
             type: object
             required: [group, state, topics, members, partitions, lag]
             properties:
+              patterns: {type: array, items: {type: string}, description: 'that it reads, if any'}
               cluster: {$ref: '#/components/schemas/ItemCluster'}
               group: {type: string}
               state: {$ref: '#/components/schemas/GroupState'}

@@ -20,7 +20,9 @@ func (e *Engine) Obsolete(sec *record.Section, groups map[string]bool) bool {
 		return list.deleted(uint32(sec.Base)) || (p != nil && p.spec.IsExtended()) // its creator may have changed
 	case record.SectionGroupCommit, record.SectionGroupReset, record.SectionGroupDelete:
 		return !groups[string(sec.Body)]
-	case record.SectionTopicDelete, record.SectionTopicGrow, record.SectionFloor, record.SectionRetention,
+	case record.SectionRetention:
+		return len(sec.Body) > retentionBytes && e.PolicyOfGlob(string(sec.Body[retentionBytes:])) == Policy{}
+	case record.SectionTopicDelete, record.SectionTopicGrow, record.SectionFloor,
 		record.SectionBoot, record.SectionPipelineDelete, record.SectionProducer, record.SectionForgetKeys,
 		record.SectionCompaction, record.SectionJournaledStep:
 		return false // only numbers

@@ -44,6 +44,11 @@ func createTopic(spec TopicSpec) func(*world) {
 	return func(w *world) { w.catalogue().CreateTopic(w.open[CatalogueShard], spec) }
 }
 
+func retainByPattern(glob string, ttlMs uint64) func(*world) {
+	u := RetentionUpdate{Scope: ByPattern, Glob: glob, SetTTL: true, Policy: Policy{TTLMs: ttlMs}}
+	return func(w *world) { w.catalogue().SetRetention(w.open[CatalogueShard], &u) }
+}
+
 func noteOwner(owner string) func(*world) {
 	return func(w *world) { w.catalogue().NoteOwner(w.open[CatalogueShard], w.e.TopicByID(2), owner) }
 }
@@ -321,6 +326,13 @@ var kindCases = map[*stateKind]kindCase{
 		},
 		show: func(e *Engine) any { return []any{e.Retention(e.TopicByID(1), 0), partitionT(e).MarkBelow(1)} },
 		live: "1/0@1",
+	},
+	&patternPolicyKind: {
+		steps: []func(*world){
+			retainByPattern("t*", 9), retainByPattern("*", 7), retainByPattern("o*", 5), retainByPattern("t*", 0),
+		},
+		show: func(e *Engine) any { return []any{e.PatternPolicies(), e.Retention(e.TopicByID(1), 0)} },
+		live: bothMessages,
 	},
 	&unfinishedKind: {
 		steps: []func(*world){

@@ -57,15 +57,19 @@ func (t *Topic) PartitionPolicy(partition uint32) Policy { return t.own[partitio
 //
 // For each of the two numbers, the most specific policy that sets it wins:
 //
-//	of the partition  >  of its topic (set at creation or later)  >  of all topics, also later ones
+//	of the partition  >  of its topic (set at creation or later)  >  of a pattern  >  of all topics, also later ones
 //
 // 0 means unset. So to exempt a topic from the global policy, give it a limit that it will never reach. A compacted
 // topic has no policy, unless its Compaction asks for retention.
 func (e *Engine) Retention(t *Topic, partition uint32) Policy {
+	return t.retention(partition, e.InheritedPolicy(t.Name()))
+}
+
+func (t *Topic) retention(partition uint32, inherited Policy) Policy {
 	if c := t.Compaction(); c.On && !c.Retention {
 		return Policy{}
 	}
-	return t.own[partition].or(t.Policy()).or(e.DefaultPolicy())
+	return t.own[partition].or(t.Policy()).or(inherited)
 }
 
 // retaining is 1 for a topic that has any policy, or memory that is bounded by one.
@@ -78,7 +82,7 @@ func (t *Topic) retaining() int64 {
 
 // HasRetention reports whether there is any policy. Any goroutine may ask.
 func (e *Engine) HasRetention() bool {
-	return e.DefaultPolicy() != (Policy{}) || e.catalogue.retaining.Load() > 0
+	return e.DefaultPolicy() != (Policy{}) || e.catalogue.retaining.Load() > 0 || e.PatternPolicies() != nil
 }
 
 // RetentionScope says what a policy is for. The values are part of the disk format.
@@ -89,12 +93,14 @@ const (
 	EveryTopic RetentionScope = iota
 	OneTopic
 	OnePartition
+	ByPattern
 )
 
 // RetentionUpdate changes a policy: of its numbers those that are set.
 type RetentionUpdate struct {
 	Scope       RetentionScope
-	Topic       []byte // not for EveryTopic
+	Topic       []byte // OneTopic and OnePartition only
+	Glob        string // ByPattern only
 	Partition   uint32 // OnePartition only
 	SetTTL      bool
 	SetMaxBytes bool
@@ -108,7 +114,7 @@ type RetentionUpdate struct {
 // ErrNoTopic, ErrNoPartition, ErrUnfinishedRocket, ConflictError.
 func (c *Catalogue) SetRetention(b *record.Batch, u *RetentionUpdate) error {
 	var at record.Stream
-	if u.Scope != EveryTopic {
+	if u.Scope == OneTopic || u.Scope == OnePartition {
 		t := c.names.get(u.Topic)
 		switch {
 		case t == nil:
@@ -150,11 +156,13 @@ func (u *RetentionUpdate) append(b []byte) []byte {
 	}
 	b = append(b, retentionVersion, byte(u.Scope), fields, unfinished, 0, 0, 0, 0)
 	b = binary.LittleEndian.AppendUint64(b, u.TTLMs)
-	return binary.LittleEndian.AppendUint64(b, u.MaxBytes)
+	return append(binary.LittleEndian.AppendUint64(b, u.MaxBytes), u.Glob...)
 }
 
 func readRetention(b []byte) (u RetentionUpdate, err error) {
-	if len(b) != retentionBytes || b[0] != retentionVersion || b[1] > byte(OnePartition) {
+	u.Glob = string(b[min(len(b), retentionBytes):])
+	if len(b) < retentionBytes || b[0] != retentionVersion || b[1] > byte(ByPattern) ||
+		(b[1] == byte(ByPattern)) != (u.Glob != "") || (u.Glob != "" && !ValidGlob(u.Glob)) {
 		return u, fmt.Errorf("retention of %d bytes: %w", len(b), record.ErrMalformed)
 	}
 	u.Scope = RetentionScope(b[1])
@@ -182,9 +190,13 @@ func (e *Engine) applyRetention(sec section) error {
 	if err != nil {
 		return err
 	}
-	if u.Scope == EveryTopic {
+	switch u.Scope {
+	case EveryTopic:
 		p := u.change(e.DefaultPolicy())
 		e.catalogue.every.Store(&p)
+		return nil
+	case ByPattern:
+		e.changePatternPolicy(&u)
 		return nil
 	}
 	t := e.catalogue.get(sec.Stream.Topic)
@@ -252,7 +264,7 @@ func (fl *Floors) SetMarksStarts(on bool) { fl.marksStarts = on }
 // the time that the client set; that of a delayed one from when it is due.
 func (fl *Floors) Retain(b *record.Batch, commandsMax int) (commands int, done bool) {
 	e, now := fl.shard.engine, fl.shard.now(b)
-	list, every := e.catalogue.topics(), e.DefaultPolicy() != (Policy{})
+	list := e.catalogue.topics()
 	fl.starts = 0
 	for looked := 0; looked < retainStepsMax && commands < commandsMax; looked++ {
 		fl.cursor++
@@ -260,7 +272,7 @@ func (fl *Floors) Retain(b *record.Batch, commandsMax int) (commands int, done b
 			fl.cursor = 0
 			return commands, true
 		}
-		if t := list.get(fl.cursor); t != nil && (every || t.retaining() > 0) {
+		if t := list.get(fl.cursor); t != nil && (t.retaining() > 0 || e.InheritedPolicy(t.Name()) != Policy{}) {
 			var h holdsSummary
 			if t.spec.OnlyUnfinished {
 				h = e.holds.refresh(fl.shard, t)
@@ -277,12 +289,13 @@ func (fl *Floors) Retain(b *record.Batch, commandsMax int) (commands int, done b
 }
 
 func (fl *Floors) retainTopic(b *record.Batch, t *Topic, now uint64, h holdsSummary) (commands int) {
+	inherited := fl.shard.engine.InheritedPolicy(t.Name())
 	var mayGrow, measured bool // once, and only for a topic with pins
 	for i, p := range t.partitions {
 		if p.owner != fl.shard || (p.index == nil && p.rocket == nil) {
 			continue
 		}
-		policy := fl.shard.engine.Retention(t, uint32(i))
+		policy := t.retention(uint32(i), inherited)
 		if p.rocket != nil {
 			p.rocket.retain(p, policy, now)
 			continue

@@ -152,6 +152,8 @@ type Catalogue struct {
 	list   atomic.Pointer[topicList] // safe: a list never changes up to its last id
 	every  atomic.Pointer[Policy]    // the policy of all topics, or nil; shared like list
 
+	byPattern atomic.Pointer[patternPolicies] // shared like list
+
 	pending    pendingTopics // the writer's own
 	partitions int           // of all topics; the writer's own
 	memory     atomic.Int64  // see Engine.TopicBytes

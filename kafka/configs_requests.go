@@ -23,7 +23,7 @@ func constant(name, value string, kind kmsg.ConfigType) setting {
 	return setting{name, value, kind, kmsg.ConfigSourceDefaultConfig, true}
 }
 
-// limitSetting describes a limit that a topic has itself, or else has from the policy of all topics.
+// limitSetting describes a limit that a topic has itself, or else has from the policy of a pattern or of all topics.
 func limitSetting(name string, own, every uint64) setting {
 	s := setting{name: name, value: "-1", kind: kmsg.ConfigTypeLong, source: kmsg.ConfigSourceDefaultConfig}
 	if n := cmp.Or(own, every); n != 0 && n < unlimited {
@@ -39,8 +39,8 @@ func limitSetting(name string, own, every uint64) setting {
 
 func (c *call) majority() string { return strconv.Itoa(len(c.cluster().replicas)/2 + 1) }
 
-func (c *call) topicSettings(spec engine.TopicSpec) (all []setting) {
-	own, every := valuesOf(spec), c.server.broker.Engine().DefaultPolicy()
+func (c *call) topicSettings(spec engine.TopicSpec, every engine.Policy) (all []setting) {
+	own := valuesOf(spec)
 	presets := values{maxMessageBytes: strconv.Itoa(c.server.options.BatchBytesMax), minInSync: c.majority()}
 	for _, name := range configNames {
 		kind := configs[name].kind
@@ -59,17 +59,23 @@ func (c *call) topicSettings(spec engine.TopicSpec) (all []setting) {
 }
 
 // descriptions lets the topics of a response share the description of their settings where those are equal.
-type descriptions[T any] map[engine.TopicSpec][]T
+type descriptions[T any] map[describedTopic][]T
+
+type describedTopic struct {
+	spec      engine.TopicSpec
+	inherited engine.Policy
+}
 
 func (d descriptions[T]) of(c *call, spec engine.TopicSpec, describe func(setting) T) []T {
-	spec.Name = ""
-	spec.Partitions = 0
-	if d[spec] == nil {
-		for _, s := range c.topicSettings(spec) {
-			d[spec] = append(d[spec], describe(s))
+	key := describedTopic{spec, c.server.broker.Engine().InheritedPolicy(spec.Name)}
+	key.spec.Name = ""
+	key.spec.Partitions = 0
+	if d[key] == nil {
+		for _, s := range c.topicSettings(key.spec, key.inherited) {
+			d[key] = append(d[key], describe(s))
 		}
 	}
-	return d[spec]
+	return d[key]
 }
 
 func (c *call) brokerSettings() []setting {

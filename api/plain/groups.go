@@ -24,6 +24,7 @@ const (
 type groupSummary struct {
 	Group      string   `json:"group"`
 	State      string   `json:"state"`
+	Patterns   []string `json:"patterns,omitempty"`
 	Topics     []string `json:"topics"`
 	Members    int      `json:"members"`
 	Partitions int      `json:"partitions"`
@@ -44,9 +45,19 @@ func (b *backlog) add(lag uint64, p *broker.Position) {
 }
 
 // addTopic keeps the first few by name.
-func (s *groupSummary) addTopic(name string) {
-	if i, has := slices.BinarySearch(s.Topics, name); !has {
-		s.Topics = slices.Insert(s.Topics, i, name)[:min(len(s.Topics)+1, groupTopicsListed)]
+func (s *groupSummary) addTopic(name string) { s.Topics = withName(s.Topics, name) }
+
+func withName(names []string, name string) []string {
+	if i, has := slices.BinarySearch(names, name); !has {
+		return slices.Insert(names, i, name)[:min(len(names)+1, groupTopicsListed)]
+	}
+	return names
+}
+
+// addPattern keeps the first few in order. s may be nil.
+func (s *groupSummary) addPattern(glob string) {
+	if s != nil && glob != "" {
+		s.Patterns = withName(s.Patterns, glob)
 	}
 }
 
@@ -85,6 +96,7 @@ func ListGroups(r *Request) (any, error) {
 				s = cmp.Or(found.add(m.Group, topic), s)
 			}
 		}
+		s.addPattern(m.Pattern)
 		if s != nil {
 			s.State, s.Members = stateWith(s.State, m), s.Members+1
 		}
@@ -93,6 +105,11 @@ func ListGroups(r *Request) (any, error) {
 		list.first.add(s)
 	}
 	page, end := list.page()
+	for _, s := range page {
+		for _, glob := range r.PatternsOf(s.Group) {
+			s.addPattern(glob)
+		}
+	}
 	return answer{Groups: page, pageEnd: end, role: r.role()}, err
 }
 

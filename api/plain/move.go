@@ -108,7 +108,8 @@ func DescribeMove(r *Request) (any, error) {
 func movedSettingsOf(e *engine.Engine, t *engine.Topic) movedSettings {
 	spec := t.Spec()
 	s := movedSettings{
-		Partitions: spec.Partitions, TTLMs: spec.TTLMs, MaxBytes: spec.MaxBytes, Default: policy(e.DefaultPolicy()),
+		Partitions: spec.Partitions, TTLMs: spec.TTLMs, MaxBytes: spec.MaxBytes,
+		Default:    policy(e.InheritedPolicy(t.Name())),
 		Unfinished: spec.OnlyUnfinished, Configs: maps.Collect(broker.TopicMove{}.In(spec.Configs).All),
 	}
 	if spec.Compaction.On {
@@ -453,7 +454,7 @@ func (q *moveStep) finish(r *Request, topic string) error {
 }
 
 func (q *moveStep) open(r *Request, topic string) error {
-	s, here := q.Settings, r.Engine.DefaultPolicy()
+	s, here := q.Settings, r.Engine.InheritedPolicy(topic)
 	u := engine.RetentionUpdate{Scope: engine.OnePartition, Topic: []byte(topic), SetTTL: true, SetMaxBytes: true}
 	for i, own := range s.Own {
 		if own == (policy{}) {

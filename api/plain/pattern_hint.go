@@ -8,6 +8,9 @@ import (
 	"ayder/engine"
 )
 
+// UnmatchedHint is the warning for a pattern that matches no topic.
+func UnmatchedHint(glob string) string { return eval.NoTopicWarning(glob) }
+
 // hintIfUnmatched is empty if p is nil or matches some topic. Matching none is no error, since topics may come later.
 func (r *Request) hintIfUnmatched(p *engine.Pattern) string {
 	if p == nil {
@@ -18,7 +21,7 @@ func (r *Request) hintIfUnmatched(p *engine.Pattern) string {
 			return ""
 		}
 	}
-	return eval.NoTopicWarning(p.Glob)
+	return UnmatchedHint(p.Glob)
 }
 
 // hintIfReadAgain is for a dead-letter topic that the obvious pattern for its source would match too. That is the

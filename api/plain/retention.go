@@ -1,7 +1,9 @@
 package plain
 
 import (
+	"cmp"
 	"math"
+	"strings"
 
 	"ayder/api/wire"
 	"ayder/broker/problem"
@@ -71,19 +73,21 @@ func DeleteBefore(r *Request) (any, error) {
 }
 
 type retentionRequest struct {
-	Topic     string  `json:"topic"`     // "*": all
+	Topic     string  `json:"topic"` // "*": all
+	Pattern   *string `json:"pattern"`
 	Partition *int64  `json:"partition"` // nil or -1: all
 	TTLMs     *uint64 `json:"ttl_ms"`
 	MaxBytes  *uint64 `json:"max_bytes"`
 	Retain    *retain `json:"retain"`
 }
 
-// SetRetention changes how long messages are kept: in a partition, a topic, or all topics.
+// SetRetention changes how long messages are kept: in a partition, a topic, the topics of a pattern, or all topics.
 func SetRetention(r *Request) (any, error) {
 	type answer struct {
-		OK        ok     `json:"ok"`
-		Topic     string `json:"topic"`
-		Partition *int64 `json:"partition,omitempty"`
+		OK        ok      `json:"ok"`
+		Topic     string  `json:"topic,omitempty"`
+		Pattern   *string `json:"pattern,omitempty"`
+		Partition *int64  `json:"partition,omitempty"`
 		policy
 		Retain      retain `json:"retain,omitempty"`
 		TTLApplied  bool   `json:"ttl_applied"`
@@ -102,10 +106,54 @@ func SetRetention(r *Request) (any, error) {
 		return nil, err
 	}
 	now, err := r.SetRetention(u)
-	return answer{
+	a := answer{
 		Topic: q.Topic, Partition: q.Partition, policy: policy(now), TTLApplied: u.SetTTL, SizeApplied: u.SetMaxBytes,
 		Retain: retainOf(r.Server.Broker.Engine().Topic(u.Topic)), Warning: unitWarning(r.Body, "max_bytes", "ttl_ms"),
-	}, err
+		Pattern: q.Pattern,
+	}
+	if q.Pattern != nil && now != (engine.Policy{}) {
+		p, _ := r.Pattern(u.Glob)
+		a.Warning = cmp.Or(a.Warning, r.hintIfUnmatched(p))
+	}
+	return a, err
+}
+
+// ListRetention lists the policies of the patterns that lie within the token's names, by precedence.
+func ListRetention(r *Request) (any, error) {
+	type row struct {
+		Pattern string `json:"pattern"`
+		policy
+	}
+	type answer struct {
+		OK       ok     `json:"ok"`
+		Patterns []row  `json:"patterns"`
+		Default  policy `json:"default_retention"`
+		role
+	}
+	e := r.Server.Broker.Engine()
+	a := answer{Patterns: []row{}, Default: policy(e.DefaultPolicy()), role: r.role()}
+	for _, p := range e.PatternPolicies() {
+		if r.CoversGlob(p.Glob) {
+			a.Patterns = append(a.Patterns, row{p.Glob, policy(p.Policy)})
+		}
+	}
+	return a, nil
+}
+
+// checkPattern wants the right to all that the pattern could match, so that a policy does not depend on its token.
+func (q *retentionRequest) checkPattern(r *Request) error {
+	switch _, err := r.Pattern(*q.Pattern); {
+	case q.Topic != "" || q.Partition != nil || q.Retain != nil:
+		return problem.BadJSON.With("a pattern takes only ttl_ms and max_bytes, not topic, partition or retain")
+	case err != nil:
+		return err
+	case !strings.Contains(*q.Pattern, "*"):
+		return problem.BadTopic.With("a pattern needs a star; name a single topic in topic")
+	case !r.CoversGlob(*q.Pattern):
+		return problem.Forbidden.With("the pattern %q could match topics that the token does not administer; "+
+			"begin it with the token's prefix", *q.Pattern)
+	}
+	return nil
 }
 
 func (q *retentionRequest) update(r *Request) (u engine.RetentionUpdate, err error) {
@@ -120,7 +168,7 @@ func (q *retentionRequest) update(r *Request) (u engine.RetentionUpdate, err err
 		return u, err
 	}
 	switch all := q.Topic == "*"; {
-	case q.Topic == "":
+	case q.Topic == "" && q.Pattern == nil:
 		return u, problem.MissingTopic
 	case !u.SetTTL && !u.SetMaxBytes && !u.SetUnfinished:
 		return u, problem.BadJSON.With("retain, ttl_ms or max_bytes is required; 0 clears a limit")
@@ -128,6 +176,9 @@ func (q *retentionRequest) update(r *Request) (u engine.RetentionUpdate, err err
 		return u, problem.BadJSON.With(`retain is for one whole topic, not for a partition or "*"`)
 	case max(u.TTLMs, u.MaxBytes) > math.MaxInt64:
 		return u, problem.BadJSON.With("ttl_ms and max_bytes must be integers from 0 to 2^63-1")
+	case q.Pattern != nil:
+		u.Scope, u.Glob = engine.ByPattern, *q.Pattern
+		return u, q.checkPattern(r)
 	case q.Partition != nil && uint64(*q.Partition) > math.MaxUint32:
 		return u, errPartitionRange
 	case all && q.Partition != nil:

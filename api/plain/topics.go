@@ -178,8 +178,9 @@ func DescribeTopic(r *Request) (any, error) {
 	type answer struct {
 		OK ok `json:"ok"`
 		topicSettings
-		List    []partition `json:"partition_list"`
-		Default policy      `json:"default_retention,omitzero"`
+		List      []partition `json:"partition_list"`
+		Default   policy      `json:"default_retention,omitzero"`
+		ByPattern policy      `json:"pattern_retention,omitzero"`
 		role
 	}
 	t, err := r.Topic(r.Path["topic"])
@@ -196,6 +197,7 @@ func DescribeTopic(r *Request) (any, error) {
 		}
 	}
 	a := answer{topicSettings: settingsOf(t), Default: policy(r.Server.Broker.Engine().DefaultPolicy()), role: r.role()}
+	a.ByPattern = policy(r.Server.Broker.Engine().PolicyByPattern(t.Name()))
 	for i := range t.Partitions() {
 		s, retention := t.Partition(i).Stats(), r.Server.Broker.Engine().Retention(t, i)
 		own := policy(t.PartitionPolicy(i))

@@ -71,7 +71,7 @@ func TestPatternCanExcludeADeadLetterTopic(t *testing.T) {
 	p.do("GET /broker/consume?pattern=o.*&until=end", "order", "letter")
 	p.do("GET /broker/consume?pattern=o.*,-x,-*.dl*,-*.dead&until=end", "order", "!letter")
 	p.do(`POST /broker/groups/g/join {"pattern":"o.*,-o.dlq"}`, "o.eu", `!"o.dlq"`)
-	p.sql(`SELECT count(*) FROM "o.*,-o.dlq"`, "[[1]]")
+	p.sql(`SELECT count(*) FROM "o.*,-o.dlq"`, `"count(*)":1`)
 	for _, bad := range []string{"o.*,", "o.*,-", "o.*,o.dlq", ",-o.*", "o.eu,-o.*"} {
 		p.do("GET /broker/consume?pattern="+bad, "bad_topic")
 	}

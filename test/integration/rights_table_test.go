@@ -93,6 +93,10 @@ var httpRights = []expectation{
 	route("admin", `POST /broker/delete-before {"topic":"{topic}","partition":0,"before_offset":1}`),
 	route("admin", `POST /broker/retention {"topic":"{topic}","max_bytes":1000000}`),
 	route("admin", `POST /broker/retention {"topic":"*","max_bytes":0}`, wholeServer),
+	route("admin", `POST /broker/retention {"pattern":"{topic}*","max_bytes":1000000}`),
+	route("read", `GET /broker/retention`),
+	route("admin", `GET /broker/delete-topics?pattern={topic}*`),
+	route("admin", `POST /broker/delete-topics {"pattern":"{topic}*","confirm":"{confirm}"}`),
 
 	route("read", `POST /broker/commit {"topic":"{topic}","group":"{group}","partition":0,"offset":2}`),
 	route("read", `POST /broker/commit {"topic":"{topic}","group":"{group}","partition":0,"offset":2,`+

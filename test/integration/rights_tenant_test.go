@@ -86,6 +86,7 @@ func init() {
 		"idempotencyKey": {free, named},
 		"producer":       {opaque, makeProducer},
 		"cursor":         field(opaque, "GET /broker/consume/{topic}/g?limit=1", `"cursor":"(.*?)"`),
+		"confirm":        field(follows, "GET /broker/delete-topics?pattern={topic}*", `"confirm":"(.*?)"`),
 		"feedToken":      field(opaque, "GET /feed/{topic}", `"token":"(.*?)"`),
 		"feedCursor":     field(opaque, "GET /feed/{topic}?n=1&cursor0=_first&pagesizehint=1", `"cursor":"(.*?)"`),
 

@@ -234,6 +234,13 @@ var singleCalls = []documentCall{
 	{200, "GET", "/broker/topics", "", ""},
 	{200, "POST", "/broker/retention", `{"topic":"t","partition":0,"ttl_ms":600000,"max_bytes":0}`, ""},
 	{200, "POST", "/broker/retention", `{"topic":"*","ttl_ms":600000}`, ""},
+	{200, "POST", "/broker/retention", `{"pattern":"t*","ttl_ms":600000}`, ""},
+	{200, "GET", "/broker/retention?consistency=leader", "", ""},
+	{200, "GET", "/broker/topics/t", "", ""},
+	{200, "POST", "/broker/retention", `{"pattern":"t*","ttl_ms":0}`, ""},
+	{200, "GET", "/broker/delete-topics?pattern=t*", "", ""},
+	{200, "GET", "/broker/delete-topics?pattern=none.*", "", ""},
+	{400, "POST", "/broker/delete-topics", `{"pattern":"t*","confirm":"1-0"}`, ""},
 	{200, "GET", "/broker/topics/t", "", ""},
 	{200, "POST", "/broker/retention", `{"topic":"*","ttl_ms":0}`, ""},
 	{200, "POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":1}`, ""},
@@ -423,6 +430,7 @@ func TestOpenAPIDocument(t *testing.T) {
 		d.call(call)
 	}
 	d.skips()
+	d.patterns()
 	d.lookups()
 	d.schedules(s)
 	d.links()
@@ -461,6 +469,19 @@ func (d *documentTest) skips() {
 		`"query":{"source":{"pattern":"bad-*"}},"dead_letter_topic":"skips.dead"}`, ""})
 	d.call(documentCall{200, "GET", "/broker/pipelines/s", "", ""})
 	d.call(documentCall{200, "DELETE", "/broker/pipelines/s", "", ""})
+}
+
+// patterns deletes a topic with the confirmation of a preview.
+func (d *documentTest) patterns() {
+	d.call(documentCall{200, "POST", "/broker/groups/fleet/join", `{"pattern":"doomed.*","member":"m"}`, ""})
+	d.call(documentCall{200, "GET", "/broker/groups", "", ""})
+	d.call(documentCall{200, "POST", "/broker/groups/fleet/leave", `{"member":"m"}`, ""})
+	d.call(documentCall{201, "POST", "/broker/topics", `{"name":"doomed.1"}`, ""})
+	var preview struct{ Confirm string }
+	r := d.send("GET", "/broker/delete-topics?pattern=doomed.*", "", "")
+	testkit.Must(d, r.JSON(&preview))
+	body := fmt.Sprintf(`{"pattern":"doomed.*","confirm":%q}`, preview.Confirm)
+	d.call(documentCall{200, "POST", "/broker/delete-topics", body, ""})
 }
 
 // slowLog has a write arrive slowly, beside housekeeping.
@@ -532,6 +553,7 @@ var (
 		{201, "PUT", "/broker/queues/t/g", "", ""},
 	}
 	followerCalls = []documentCall{
+		{200, "GET", "/broker/retention", "", ""},
 		{200, "GET", "/broker/queues", "", ""},
 		{200, "GET", "/broker/queues/t/g", "", ""},
 		{200, "GET", "/broker/topics", "", ""},

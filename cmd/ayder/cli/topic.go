@@ -18,7 +18,7 @@ var topicCommands = []command{
 	},
 	{
 		name: "topic delete", args: "TOPIC", count: [2]int{1, 1}, build: topicDelete,
-		help: "Delete a topic with all its messages",
+		help: "Delete a topic with all its messages, or the topics of a pattern after a preview",
 	},
 	{
 		name: "topic grow", args: "TOPIC PARTITIONS", count: [2]int{2, 2}, build: topicGrow,
@@ -37,6 +37,7 @@ var topicCommands = []command{
 		name: "topic retention", args: "TOPIC|'*'", count: [2]int{1, 1}, build: topicRetention,
 		help: "Set a topic's retention by age and size; 0 clears a limit",
 	},
+	{name: "topic policies", count: [2]int{0, 0}, build: topicPolicies, help: "List the retention of patterns"},
 	{
 		name: "topic compact", args: "TOPIC", count: [2]int{1, 1}, build: topicCompact,
 		help: "Keep only the newest message of each key in a topic",
@@ -136,8 +137,18 @@ func topicDescribe(*pflag.FlagSet) func(*session, []string) error {
 	}
 }
 
-func topicDelete(*pflag.FlagSet) func(*session, []string) error {
+func topicDelete(f *pflag.FlagSet) func(*session, []string) error {
+	isPattern := f.Bool("pattern", false, "TOPIC is a pattern; without --confirm, only show what would be deleted")
+	confirm := f.String("confirm", "", "delete the topics that the preview with this `code` has shown")
 	return func(s *session, args []string) error {
+		switch confirmed := f.Changed("confirm"); {
+		case *isPattern && confirmed:
+			return s.deleteByPattern(args[0], confirm)
+		case *isPattern:
+			return s.deleteByPattern(args[0], nil)
+		case confirmed:
+			return usagef("--confirm needs --pattern")
+		}
 		return s.printAnswer(call{method: http.MethodDelete, path: "/broker/topics/" + segment(args[0])})
 	}
 }
@@ -173,11 +184,15 @@ func topicDeleteBefore(*pflag.FlagSet) func(*session, []string) error {
 
 func topicRetention(f *pflag.FlagSet) func(*session, []string) error {
 	partition := f.Uint32("partition", 0, "only this partition")
+	isPattern := f.Bool("pattern", false, "TOPIC is a pattern, for all present and future topics that match")
 	retain := retainFlag(f)
 	ttl := ageFlag(f, "ttl", "delete messages older than this")
 	size := maxBytesFlag(f)
 	return func(s *session, args []string) error {
 		command := map[string]any{"topic": args[0]}
+		if *isPattern {
+			command = map[string]any{"pattern": args[0]}
+		}
 		if f.Changed("partition") {
 			command["partition"] = *partition
 		}

@@ -14,7 +14,7 @@ import { count, duration, isTime, plural, rate, sum } from './format.js';
 const paceMs = 30000; // over which the pace of reading is measured
 
 export async function showGroup({ main, signal, say }, name) {
-  const notice = new Notice();
+  const notice = new Notice(), patterns = h('p', { hidden: true });
   const tiles = { lag: new Tile('Lag'), lost: new Tile('Lost'), age: new Tile('Next message'), pace: new Tile('Reading'), members: new Tile('Members') };
   const chart = new TimeChart(signal, 190);
   const partitions = partitionTable(), members = memberTable();
@@ -33,11 +33,14 @@ export async function showGroup({ main, signal, say }, name) {
   });
   const deleteButton = button('Delete', () => remove(group, say), 'danger');
   resetButton.disabled = removeButton.disabled = deleteButton.disabled = true;
-  main.append(crumb('Groups', '#/groups'), head(name, resetButton, removeButton, deleteButton), notice.node, tileRow(tiles),
+  main.append(crumb('Groups', '#/groups'), head(name, resetButton, removeButton, deleteButton), patterns, notice.node, tileRow(tiles),
     panel('Lag since this tab was opened', chart.node), panel('Partitions, the worst first', partitions.node), panel('Members', members.node));
 
   async function refresh() {
     group = await get(address`/broker/groups/${name}`, { query: { whole_topics: 1 }, signal });
+    const globs = group.patterns ?? [...new Set(group.members.map((m) => m.pattern).filter(Boolean))];
+    patterns.hidden = !globs.length;
+    text(patterns, `Reads the topics that match ${globs.join(' or ')}`);
     resetButton.disabled = removeButton.disabled = !group.partitions.length;
     deleteButton.disabled = false;
     const worstFirst = group.partitions.toSorted((a, b) => b.lag - a.lag), worst = worstFirst[0];

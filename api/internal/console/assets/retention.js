@@ -24,7 +24,7 @@ export const retentionOf = (topic) => limitsOf(topic) + (topic.retain ? ` ${fini
 function limitsOf(topic) {
   const all = new Set(topic.partition_list.map((p) => kept(p.retention)));
   if (all.size > 1) return `${kept(topic)} Some partitions have a policy of their own.`;
-  return all.has(kept(topic)) ? kept(topic) : `${[...all][0]} This comes from the policy for all topics, or from the partitions’ own.`;
+  return all.has(kept(topic)) ? kept(topic) : `${[...all][0]} This comes from the policy ${topic.pattern_retention ? 'of a pattern, from that ' : ''}for all topics, or from the partitions’ own.`;
 }
 
 // inForce takes each limit from the first policy that sets it, as the server does.
@@ -33,7 +33,7 @@ function inForce(...policies) {
   return { ttl_ms: first('ttl_ms'), max_bytes: first('max_bytes') };
 }
 
-// retentionFields are {nodes, policy()}.
+// retentionFields are {nodes, limits, policy()}. limits are the nodes for age and size.
 export function retentionFields({ ttl_ms = 0, max_bytes = 0, retain = 'all' }) {
   const [size] = units.find(([ms]) => ttl_ms % ms === 0) ?? units.at(-1);
   const number = (value) => h('input', { type: 'number', min: 0, step: 'any', placeholder: 'not set', value: value || '' });
@@ -41,9 +41,10 @@ export function retentionFields({ ttl_ms = 0, max_bytes = 0, retain = 'all' }) {
   const finished = select({}, [['all', 'keep them'], ['unfinished', 'delete them']]);
   unit.value = size;
   finished.value = retain;
+  const limits = [h('div', { class: 'row' }, field('Keep for', time), field('Unit', unit)), field('Size limit per partition (MiB)', mebibytes, 'It counts messages before compression.')];
   return {
-    nodes: [h('div', { class: 'row' }, field('Keep for', time), field('Unit', unit)), field('Size limit per partition (MiB)', mebibytes, 'It counts messages before compression.'),
-      field('Jobs that all queues have finished', finished)],
+    limits,
+    nodes: [...limits, field('Jobs that all queues have finished', finished)],
     policy: () => ({ ttl_ms: Math.round(time.value * unit.value), max_bytes: Math.round(mebibytes.value * 2 ** 20), ...(finished.value !== retain && { retain: finished.value }) }),
   };
 }
@@ -98,9 +99,9 @@ export async function changeRetention(topic, view) {
   const set = await form({
     title: `Change retention of ${topic.topic}`, action: 'Save', content: fields.nodes,
     async cost(signal) {
-      const plan = fields.policy(), policy = inForce(plan, topic.default_retention);
+      const plan = fields.policy(), policy = inForce(plan, topic.pattern_retention, topic.default_retention);
       const partitions = await cutByPolicy(topic, policy, signal);
-      const inherited = kept(policy) === kept(plan) ? '' : ' Where this topic sets no limit, the policy for all topics applies.';
+      const inherited = kept(policy) === kept(plan) ? '' : ` Where this topic sets no limit, the policy ${topic.pattern_retention ? 'of a pattern, or else that ' : ''}for all topics applies.`;
       const own = partitions.filter((p) => p.own_retention).length;
       return {
         says: [kept(policy) + inherited, own > 0 && `${plural(own, 'partition has limits of its own', 'partitions have limits of their own')}, which take precedence.`,

@@ -8,6 +8,7 @@ import { button, head, link, nameInput } from './parts.js';
 import { pagedList } from './list.js';
 import { showTopic } from './topic.js';
 import { finishedGo, kept, retentionFields } from './retention.js';
+import { deleteByPattern, retainByPattern } from './topicpatterns.js';
 import { bytes, count, plural, rate, sum, uncompressed } from './format.js';
 
 const sorts = [['name', 'name'], ['-messages', 'most messages'], ['-bytes', 'largest size'], ['-partitions', 'most partitions']];
@@ -25,7 +26,18 @@ export async function show(context) {
     { name: 'Uncompressed in', num: true, text: (t) => rates.bytes(t) },
   ], (t) => t.id, 'There is no topic yet. Create one, or produce to a name that does not exist.');
   const list = pagedList(context, { path: '/broker/topics', noun: 'topic', sorts, table, notice, prepare: (topics) => rates.note(topics) });
-  context.main.append(head('Topics', button('Create a topic', () => create(context.say, list.refresh), 'primary')), notice.node, ...list.nodes);
+  const act = (dialog) => async () => {
+    try {
+      const done = await dialog(context.signal);
+      if (!done) return;
+      context.say(done);
+      await list.refresh();
+    } catch (error) {
+      if (!context.signal.aborted) notice.show(error);
+    }
+  };
+  context.main.append(head('Topics', button('Create a topic', () => create(context.say, list.refresh), 'primary'),
+    button('Retention by pattern', act(retainByPattern)), button('Delete by pattern', act(deleteByPattern), 'danger')), notice.node, ...list.nodes);
 }
 
 // Rates are what came in per second between two looks. Retention takes bytes away meanwhile; then the mean size of a
@@ -80,7 +92,7 @@ async function create(say, refresh) {
       const room = policy.max_bytes ? `It will hold up to ${uncompressed(policy.max_bytes * n)}.` : policy.ttl_ms || policy.retain || mode.value === 'rocket' ? '' : 'It grows until you delete messages.';
       return {
         says: [`Up to ${plural(n, 'member')} of a group can share it. Partitions can be added later, but not removed.`, `${kept(policy)} ${room}`, policy.retain && finishedGo,
-          !(policy.ttl_ms && policy.max_bytes) && 'If there is a policy for all topics, it applies where you set no limit.'],
+          !(policy.ttl_ms && policy.max_bytes) && 'If there is a policy for a pattern or for all topics, it applies where you set no limit.'],
       };
     },
     submit: () => call('POST', '/broker/topics', {
