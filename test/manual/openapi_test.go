@@ -432,6 +432,7 @@ func TestOpenAPIDocument(t *testing.T) {
 	d.skips()
 	d.patterns()
 	d.lookups()
+	d.changes()
 	d.schedules(s)
 	d.links()
 	d.moves()
