@@ -2685,6 +2685,7 @@ paths:
 
         `pattern`, instead of `topic`, sets them for all current and future topics that match. It ranks below a topic and above `*`.
         Among patterns, the longest text before the first star wins, then the longest pattern, then the first in the alphabet.
+        Exclusions count only between patterns that are otherwise the same.
         The token must administer all names that begin with that text. Up to 4,096 patterns can have limits, and 16 with the same text.
 
         The leader applies the limits every few seconds. `ttl_ms` counts from when a message was written, not from its `ts_ms`.

@@ -41,6 +41,11 @@ func CutExclusions(glob string) (included string, excludes bool) {
 	return included, excludes
 }
 
+func includedBy(glob string) string {
+	included, _ := CutExclusions(glob)
+	return included
+}
+
 // CutGlob returns what all names begin with that match a glob, and whether they may go on after that.
 func CutGlob(glob string) (prefix string, goesOn bool) {
 	prefix, _, goesOn = strings.Cut(glob, wildcard)

@@ -46,7 +46,9 @@ func prefixOf(glob string) string {
 }
 
 func byPrecedence(a, b PatternPolicy) int {
-	return cmp.Or(len(prefixOf(b.Glob))-len(prefixOf(a.Glob)), len(b.Glob)-len(a.Glob), strings.Compare(a.Glob, b.Glob))
+	return cmp.Or(len(prefixOf(b.Glob))-len(prefixOf(a.Glob)), len(includedBy(b.Glob))-len(includedBy(a.Glob)),
+		strings.Compare(includedBy(a.Glob), includedBy(b.Glob)), len(b.Glob)-len(a.Glob),
+		strings.Compare(a.Glob, b.Glob))
 }
 
 // newPatternPolicies takes a list by precedence.
@@ -82,7 +84,8 @@ func (e *Engine) PolicyOfGlob(glob string) Policy {
 }
 
 // PolicyByPattern returns what the patterns set for a topic of this name. For each limit, the longest text before the
-// first star wins, and then the longest pattern. Any goroutine may ask.
+// first star wins, and then the longest pattern. Exclusions only decide between those that are otherwise the same.
+// Any goroutine may ask.
 func (e *Engine) PolicyByPattern(name string) (found Policy) {
 	ps := e.catalogue.byPattern.Load()
 	if ps == nil || NamesDeadLetters(name) {
