@@ -212,7 +212,7 @@ func (g *Memberships) LacksRoomForPatterns(m *Membership) bool {
 
 // patternsToStore returns nil if m's definition is up to date.
 //
-// A pattern that no member has gives way to a later one that differs only in its rights: the token's have changed.
+// A pattern that no member has gives way to a later one that differs only in its rights or exclusions.
 func (g *Memberships) patternsToStore(m *Membership) *Definition {
 	var old []*StoredPattern
 	if d := g.engine.Definitions().Find(EpochsKind, patternsName+m.name); d != nil {
@@ -221,15 +221,13 @@ func (g *Memberships) patternsToStore(m *Membership) *Definition {
 	all, live := slices.Clone(old), m.patterns()
 	for _, p := range live {
 		if !slices.ContainsFunc(old, func(s *StoredPattern) bool { return s.Equal(p) }) {
-			all = append(all, &StoredPattern{*p, g.engine.catalogue.topics().last})
+			all = append(all, &StoredPattern{*p, g.readsAfter(p, old)})
 		}
 	}
 	inUse := func(p *StoredPattern) bool { return slices.ContainsFunc(live, p.Equal) }
 	var kept []*StoredPattern
 	for i, p := range all {
-		replaces := func(later *StoredPattern) bool {
-			return later.Glob == p.Glob && later.mayOverlap(&p.Pattern) && inUse(later)
-		}
+		replaces := func(later *StoredPattern) bool { return p.isVariantOf(&later.Pattern) && inUse(later) }
 		fits := len(kept)+len(all)-i <= storedPatternsMax
 		if inUse(p) || (fits && !slices.ContainsFunc(all[i+1:], replaces)) {
 			kept = append(kept, p)
@@ -239,6 +237,21 @@ func (g *Memberships) patternsToStore(m *Membership) *Definition {
 		return nil
 	}
 	return patternsDefinition(m.name, kept)
+}
+
+func (p *Pattern) isVariantOf(other *Pattern) bool {
+	return includedBy(p.Glob) == includedBy(other.Glob) && p.mayOverlap(other)
+}
+
+// readsAfter returns After for a new pattern. Other exclusions do not make the group begin again.
+func (g *Memberships) readsAfter(p *Pattern, old []*StoredPattern) uint32 {
+	after := g.engine.catalogue.topics().last
+	for _, s := range old {
+		if s.Glob != p.Glob && s.isVariantOf(p) {
+			after = min(after, s.After)
+		}
+	}
+	return after
 }
 
 // hasRoomFor counts a tenant's own definitions twice, like usedFor.

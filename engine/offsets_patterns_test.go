@@ -52,6 +52,22 @@ func TestStoredPatternsFollowRightsAndOutliveMembers(t *testing.T) {
 	}
 }
 
+// Else the excluded topic's lag would grow for good.
+func TestAnExclusionReplacesTheStoredPattern(t *testing.T) {
+	w := newWorld(t, Config{Shards: 1})
+	testkit.Must(t, w.joinPattern("a", "o.*", "o.*"))
+	w.storePatterns()
+	w.leave("g", "a")
+	letters, unread := w.topic("o.dlq", 1), w.topic("o.new", 1)
+	testkit.Must(t, w.joinPattern("a", "o.*,-o.dlq", "o.*"))
+	if got := w.storePatterns(); got != "o.*,-o.dlq[o.*]" || w.e.MatchedBy(letters, "g") {
+		t.Fatal("stored are", got)
+	}
+	if w.e.PatternsOf("g")[0].After >= unread.ID() {
+		t.Error("a topic that appeared while the group was down counts as older than the group")
+	}
+}
+
 func TestStoredPatternsHaveTheirOwnLimit(t *testing.T) {
 	w := newWorld(t, Config{Shards: 1})
 	testkit.Must(t, w.joinPattern("a", "o.*", "o.*"))
