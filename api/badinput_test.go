@@ -152,6 +152,7 @@ var goodBodies = map[string]string{
 	"/broker/topics/{topic}/compaction": `{"compact":false}`,
 	"/cloudevents/{topic}":              `{"specversion":"1.0","id":"1","type":"t","source":"/s"}`,
 	"/broker/delete-before":             `{"topic":"t","partition":0,"before_offset":0}`,
+	"/broker/delete-topics":             `{"pattern":"t-doomed*","confirm":"CODE"}`,
 	"/broker/retention":                 `{"topic":"t","ttl_ms":0}`,
 	"/ha/membership/add":                `{"node_id":"n4","advertise_addr":"127.0.0.1:7004"}`,
 	"/ha/membership/promote":            `{"node_id":"n4"}`,
@@ -204,6 +205,9 @@ func pathOf(r *route, topic, group, partition string) string {
 func withQuery(path string) string {
 	if strings.HasSuffix(path, "/writers") || strings.HasSuffix(path, "/t/edges") {
 		return path + "?name=w"
+	}
+	if path == "/broker/delete-topics" {
+		return path + "?pattern=t-doomed*"
 	}
 	if path == "/broker/consume" {
 		return path + "?pattern=t*&until=end"
@@ -261,7 +265,10 @@ func everyRouteFixture(t *testing.T) *clusterFixture {
 func TestEveryRouteWorksAsTheTestsCallIt(t *testing.T) {
 	f := everyRouteFixture(t)
 	eachRoute(func(r *route, path, body string) {
-		if status, text, _ := f.raw(r.method.String(), withQuery(path), f.prepare(r, body)); status != 200 {
+		if routeNames[r.id] != "POST /broker/delete-topics" { // only its GET has a query
+			path = withQuery(path)
+		}
+		if status, text, _ := f.raw(r.method.String(), path, f.prepare(r, body)); status != 200 {
 			t.Errorf("%s %s: %d %s", r.method, path, status, text)
 		}
 	})

@@ -70,7 +70,8 @@ func TestNamesInKnowsEveryFieldThatNamesATopic(t *testing.T) {
 		if method == "POST" && r.path == "/broker/topics" {
 			bodies = append(bodies, `{"name":"probe"}`)
 		}
-		if r.is(namesInBody) != (len(bodies) > 0) {
+		hasPattern := schema != nil && schema.Properties["pattern"] != nil
+		if r.is(namesInBody) != (len(bodies) > 0 || hasPattern) {
 			t.Errorf("%s %s: namesInBody is %v, but its topics are %v", method, r.path, r.is(namesInBody), bodies)
 		}
 		for _, body := range bodies {

@@ -81,6 +81,11 @@ const someReceipts = `{"receipts":["1-1-1-1-1"]}`
 
 // prepare gives a call of a queue group what it needs to succeed, and returns its body.
 func (f *fixture) prepare(r *route, body string) string {
+	if routeNames[r.id] == "POST /broker/delete-topics" {
+		f.call("POST", "/broker/topics", `{"name":"t-doomed","partitions":1}`)
+		_, preview := f.call("GET", withQuery(r.path), "")
+		return strings.Replace(body, "CODE", fmt.Sprint(preview["confirm"]), 1)
+	}
 	if !strings.HasPrefix(r.path, "/broker/queues/") {
 		return body
 	}
