@@ -81,6 +81,10 @@ func (e *ends) reached(p *page) bool {
 	if !p.continues {
 		e.own = map[topicPartition]historyOffset{}
 	}
+	for _, partition := range p.Removed {
+		delete(e.all, partition)
+		delete(e.own, partition)
+	}
 	for _, end := range p.Partitions {
 		e.own[end.topicPartition] = historyOffset{end.Next, end.History}
 	}

@@ -40,8 +40,9 @@ type page struct {
 	Partitions []partitionEnd
 	Generation uint64
 	Revoked    []topicPartition
-	Token      string `json:"page"` // for going on after it; empty if the server keeps no series
-	continues  bool   // a series, so Partitions has only those that have moved
+	Removed    []topicPartition // from the series, with their topics
+	Token      string           `json:"page"` // for going on after it; empty if the server keeps no series
+	continues  bool             // a series, so Partitions has only those that have moved
 	runs       []messageRun
 }
 

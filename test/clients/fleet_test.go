@@ -32,30 +32,25 @@ type fleet struct {
 	admin  *testkit.Client
 	tokens string
 	member *program
+	onPoll func(*http.Request) // may be nil
 
 	joins, series, awaitedCommits, heartbeats atomic.Int64
 	newBytes                                  atomic.Int64 // of the pages that name a new topic
 	heartbeatBytes                            atomic.Int64 // of the last
 }
 
+var fleetPrograms = [][]string{{"go"}, {python, "fleet.py"}, {"node", "fleet.mjs"}}
+
 func eachFleet(t *testing.T, test func(*fleet)) {
 	begin(t)
-	for _, argv := range [][]string{{"go"}, {python, "fleet.py"}, {"node", "fleet.mjs"}} {
+	for _, argv := range fleetPrograms {
 		t.Run(argv[len(argv)-1], func(t *testing.T) {
 			t.Parallel()
-			f := &fleet{T: t, tokens: filepath.Join(t.TempDir(), "tokens")}
-			f.grant("read/a.,read/b.")
-			f.server = servertest.Start(t, servertest.Options{Args: []string{"--bearer-tokens-file", f.tokens}})
-			f.admin = f.server.Connect(t)
+			f := newFleet(t)
 			f.admin.MustDoMany(t, 300, "POST", func(i int) (string, string) {
 				return "/broker/topics", fmt.Sprintf(`{"name":"a.%d","partitions":1}`, i)
 			})
-			proxy := f.startProxy()
-			if argv[0] == "go" {
-				f.member = startGoFleetMember(t, proxy)
-			} else {
-				f.member = start(t, []string{"AYDER_SERVER=" + proxy, "AYDER_TOKEN=svc"}, argv...)
-			}
+			f.startMember(argv, false)
 			f.deliver("a.0", "begun")
 			f.awaitCommits()
 			test(f)
@@ -63,14 +58,35 @@ func eachFleet(t *testing.T, test func(*fleet)) {
 	}
 }
 
-func startGoFleetMember(t *testing.T, server string) *program {
+func newFleet(t *testing.T) *fleet {
+	f := &fleet{T: t, tokens: filepath.Join(t.TempDir(), "tokens")}
+	f.grant("read/a.,read/b.")
+	f.server = servertest.Start(t, servertest.Options{Args: []string{"--bearer-tokens-file", f.tokens}})
+	f.admin = f.server.Connect(t)
+	return f
+}
+
+func (f *fleet) startMember(argv []string, untilEnd bool) {
+	proxy := f.startProxy()
+	if argv[0] == "go" {
+		f.member = startGoFleetMember(f.T, proxy, untilEnd)
+		return
+	}
+	env := []string{"AYDER_SERVER=" + proxy, "AYDER_TOKEN=svc"}
+	if untilEnd {
+		env = append(env, "UNTIL_END=1")
+	}
+	f.member = start(f.T, env, argv...)
+}
+
+func startGoFleetMember(t *testing.T, server string, untilEnd bool) *program {
 	commands, input := io.Pipe()
 	p := &program{t: t, name: "go", input: input}
 	c, err := client.New(server, client.Options{Token: "svc", OnWarning: func(err error) { fmt.Fprintln(&p.log, err) }})
 	testkit.Must(t, err)
 	t.Cleanup(c.Close)
 	p.run(func() error {
-		group := client.Group{Name: "g", Pattern: "*", Session: 1500 * time.Millisecond}
+		group := client.Group{Name: "g", Pattern: "*", Session: 1500 * time.Millisecond, UntilEnd: untilEnd}
 		for r, err := range c.Consume(t.Context(), group) {
 			if err != nil {
 				return err
@@ -97,6 +113,9 @@ func (f *fleet) startProxy() string {
 	proxy.FlushInterval, proxy.ErrorLog = -1, log.New(io.Discard, "", 0)
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		counter := &countingWriter{ResponseWriter: w, newBytes: &f.newBytes}
+		if f.onPoll != nil && path.Base(r.URL.Path) == "poll" {
+			f.onPoll(r)
+		}
 		switch verb := path.Base(r.URL.Path); {
 		case verb == "join": // So the member sends many heartbeats, but cannot expire.
 			f.joins.Add(1)
@@ -238,4 +257,46 @@ func TestAMemberFollowsTheTenantsOfItsToken(t *testing.T) {
 			f.Error("the member has read what its token may not")
 		}
 	})
+}
+
+func TestUntilEndDoesNotWaitForADeletedTopic(t *testing.T) {
+	begin(t)
+	for _, argv := range fleetPrograms {
+		t.Run(argv[len(argv)-1], func(t *testing.T) {
+			t.Parallel()
+			const messages = 100
+			f := newFleet(t)
+			fill := func(topic string) {
+				f.admin.MustDoMany(t, messages, "POST", func(int) (string, string) {
+					return "/broker/topics/" + topic + "/produce", topic
+				})
+			}
+			f.create("a.busy")
+			f.create("a.gone")
+			fill("a.gone")
+			changed := make(chan struct{})
+			f.onPoll = func(r *http.Request) { // Pages are small, and the second waits for the change.
+				q := r.URL.Query()
+				q.Set("limit", "2")
+				r.URL.RawQuery = q.Encode()
+				if q.Get("after") != "start" {
+					select {
+					case <-changed:
+					case <-r.Context().Done():
+					}
+				}
+			}
+			f.startMember(argv, true)
+			f.member.await("got a.gone", 1)
+			f.admin.MustDo(t, "DELETE", "/broker/topics/a.gone", "")
+			f.create("a.late")
+			f.awaitGroup("the group follows", func(text string) bool { return strings.Contains(text, "a.late") })
+			fill("a.busy")
+			close(changed)
+			f.member.finish()
+			if len(f.member.lines("got a.busy")) == messages {
+				t.Error("the loop has read on for as long as there were new messages")
+			}
+		})
+	}
 }

@@ -1,7 +1,7 @@
 """Where a loop with until_end stops."""
 
 from ._membership import Membership
-from ._pages import NO_OFFSET, Offsets, Page, Place
+from ._pages import NO_OFFSET, Offsets, Page, Place, place_of
 
 OTHERS_SECONDS = 0.25  # A member that is at its end asks this often whether the others are.
 
@@ -41,6 +41,10 @@ class Ends:
         self._certain = True
         if not page.continues:
             self._own, self._behind = {}, set()
+        for place in map(place_of, page.fields.get("removed", ())):
+            self._all.pop(place, None)
+            self._own.pop(place, None)
+            self._behind.discard(place)
         for part in page.parts:
             self._own[part.place] = part.end
             if part.end.offset < self._all.get(part.place, 0):

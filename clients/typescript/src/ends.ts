@@ -30,11 +30,16 @@ export class Ends {
   }
 
   /** Notes where a page ends, and tells whether that is the end in each of the member's partitions. */
-  areReachedBy({ runs, continues, truncated }: Page): boolean {
+  areReachedBy({ runs, removed, continues, truncated }: Page): boolean {
     this.#areCertain = true;
     if (!continues) {
       this.#own.clear();
       this.#behind.clear();
+    }
+    for (const name of removed.map(nameOf)) {
+      this.#all.delete(name);
+      this.#own.delete(name);
+      this.#behind.delete(name);
     }
     for (const { next } of runs) {
       const name = nameOf(next);

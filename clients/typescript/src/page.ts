@@ -64,6 +64,7 @@ interface WirePartition extends TopicPartition {
 interface WirePage extends WireResets {
   generation: Int64;
   revoked?: TopicPartition[];
+  removed?: TopicPartition[];
   messages: (WireRecord & TopicPartition)[];
   partitions: WirePartition[];
   truncated: boolean;
@@ -74,6 +75,8 @@ interface WirePage extends WireResets {
 export class Page implements WireResets {
   readonly generation: bigint;
   readonly revoked: TopicPartition[];
+  /** These have left the series with their topics. */
+  readonly removed: TopicPartition[];
   readonly resets: WireResets["resets"];
   readonly truncated: boolean;
   /** The next poll of the series names this. */
@@ -95,6 +98,7 @@ export class Page implements WireResets {
   ) {
     this.generation = BigInt(wire.generation);
     this.revoked = wire.revoked ?? [];
+    this.removed = wire.removed ?? [];
     this.resets = wire.resets;
     this.truncated = wire.truncated;
     this.token = wire.page;
