@@ -184,7 +184,7 @@ func (c *Call) DeleteGroup(group string) (found bool, err error) {
 	if err := c.checkNoMembers(group, engine.TopicSet{Has: c.CanAccess}); err != nil {
 		return false, err
 	}
-	return c.deleteOffsets(group, c.allPartitions, func(*Loop, *engine.Pattern) bool { return true })
+	return c.deleteOffsets(group, c.allPartitions, func(*engine.Pattern, bool) bool { return true })
 }
 
 // DeleteTopicOffsets deletes a group's committed offsets in a topic that none of its members reads. If the group runs,
@@ -198,9 +198,8 @@ func (c *Call) DeleteTopicOffsets(group, topic string) (found bool, err error) {
 	if err := c.CheckNotSubscribed(group, topic); err != nil {
 		return false, err
 	}
-	return c.deleteOffsets(group, slices.Values(Partitions(t)), func(l *Loop, p *engine.Pattern) bool {
-		return p.Matches(topic) && len(l.shard.Memberships().Of(group)) > 0
-	}, "topic", topic)
+	givenUp := func(p *engine.Pattern, runs bool) bool { return runs && p.Matches(topic) }
+	return c.deleteOffsets(group, slices.Values(Partitions(t)), givenUp, "topic", topic)
 }
 
 // CheckNotSubscribed refuses a change of a group's offsets in a topic that one of its members reads.
@@ -215,7 +214,7 @@ func (c *Call) DeleteOffsets(group string, partitions iter.Seq[*engine.Partition
 
 // deleteOffsets first calls forgetPatterns, unless doomed is nil. attrs are for the server's log.
 func (c *Call) deleteOffsets(
-	group string, partitions iter.Seq[*engine.Partition], doomed func(*Loop, *engine.Pattern) bool, attrs ...any,
+	group string, partitions iter.Seq[*engine.Partition], doomed func(*engine.Pattern, bool) bool, attrs ...any,
 ) (found bool, err error) {
 	name := []byte(group)
 	remove := func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {

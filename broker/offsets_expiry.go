@@ -77,7 +77,7 @@ func (b *Broker) SweepGroups() error {
 		expired[name] = b.groups.all()[name]
 	}
 	for name, age := range expired {
-		unused := func(*Loop, *engine.Pattern) bool { return age != nil && age.Load() > groupTicks }
+		unused := func(*engine.Pattern, bool) bool { return age != nil && age.Load() > groupTicks }
 		if _, err := c.forgetPatterns(name, unused); err != nil {
 			return err
 		}

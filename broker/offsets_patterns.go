@@ -48,10 +48,12 @@ func (c *Call) PatternsOf(group string) (globs []string) {
 
 // forgetPatterns deletes those of a group's stored patterns that no member has, and for which doomed is true. That runs
 // on the catalogue's loop. The token must have access to all that a pattern may match.
-func (c *Call) forgetPatterns(group string, doomed func(*Loop, *engine.Pattern) bool) (found bool, err error) {
+func (c *Call) forgetPatterns(group string, doomed func(p *engine.Pattern, runs bool) bool) (found bool, err error) {
 	for more := len(c.Engine.PatternsOf(group)) > 0; more && err == nil; {
 		err = c.write(Catalogue, func(l *Loop) (command, error) {
-			mayGo := func(p *engine.Pattern) bool { return c.CanSpeakFor(&engine.Member{Pattern: p}) && doomed(l, p) }
+			mayGo := func(p *engine.Pattern, runs bool) bool {
+				return c.CanSpeakFor(&engine.Member{Pattern: p}) && doomed(p, runs)
+			}
 			change, err := l.shard.Memberships().ForgetPatterns(l.batches.opener(aof.NoCommits), group, mayGo)
 			more = change.Made != nil
 			found = found || more

@@ -29,14 +29,16 @@ var ErrPatternsFull = errors.New("the server stores the patterns of too many gro
 // StoredPattern is a pattern that a group reads, whether or not a member has it now. It is immutable.
 type StoredPattern struct {
 	Pattern
-	After uint32 // topics with higher ids were created after the group began
+	After     uint32 // topics with higher ids were created after the group began
+	principal string // of all members that have had it; empty if they had none, or several
 }
 
 // storedPatternJSON is the stored form.
 type storedPatternJSON struct {
-	Glob   string   `json:"glob"`
-	Within []string `json:"within"`
-	After  uint32   `json:"after"`
+	Glob      string   `json:"glob"`
+	Within    []string `json:"within"`
+	After     uint32   `json:"after"`
+	Principal string   `json:"principal,omitempty"`
 }
 
 // patternsKey returns the key of the membership whose patterns d holds.
@@ -49,7 +51,7 @@ func patternsDefinition(key string, list []*StoredPattern) *Definition {
 	d := &Definition{Kind: EpochsKind, Name: patternsName + key}
 	var stored []storedPatternJSON
 	for _, p := range list {
-		stored = append(stored, storedPatternJSON{p.Glob, p.Within, p.After})
+		stored = append(stored, storedPatternJSON{p.Glob, p.Within, p.After, p.principal})
 	}
 	if len(stored) > 0 {
 		d.Body, _ = json.Marshal(stored) // cannot fail
@@ -65,7 +67,7 @@ func (d *Definition) readPatterns() bool {
 	var stored []storedPatternJSON
 	err := json.Unmarshal(d.Body, &stored)
 	for _, p := range stored {
-		d.patterns = append(d.patterns, &StoredPattern{Pattern{Glob: p.Glob, Within: p.Within}, p.After})
+		d.patterns = append(d.patterns, &StoredPattern{Pattern{Glob: p.Glob, Within: p.Within}, p.After, p.Principal})
 	}
 	return err == nil && !slices.ContainsFunc(d.patterns, func(p *StoredPattern) bool { return !p.valid() })
 }
@@ -212,22 +214,33 @@ func (g *Memberships) LacksRoomForPatterns(m *Membership) bool {
 
 // patternsToStore returns nil if m's definition is up to date.
 //
-// A pattern that no member has gives way to a later one that differs only in its rights or exclusions.
+// A pattern that no member has gives way to a later one that differs only in its rights or exclusions. Other rights
+// count only with the same principal, since another token's member says nothing about the one that is absent.
 func (g *Memberships) patternsToStore(m *Membership) *Definition {
 	var old []*StoredPattern
 	if d := g.engine.Definitions().Find(EpochsKind, patternsName+m.name); d != nil {
 		old = d.patterns
 	}
 	all, live := slices.Clone(old), m.patterns()
-	for _, p := range live {
-		if !slices.ContainsFunc(old, func(s *StoredPattern) bool { return s.Equal(p) }) {
-			all = append(all, &StoredPattern{*p, g.readsAfter(p, old)})
+	for _, a := range m.members {
+		if a.Pattern == nil {
+			continue
+		}
+		if i := slices.IndexFunc(all, func(s *StoredPattern) bool { return s.Equal(a.Pattern) }); i < 0 {
+			all = append(all, &StoredPattern{*a.Pattern, g.readsAfter(a.Pattern, old), a.Principal})
+		} else if s := all[i]; s.principal != "" && s.principal != a.Principal {
+			all[i] = &StoredPattern{Pattern: s.Pattern, After: s.After}
 		}
 	}
 	inUse := func(p *StoredPattern) bool { return slices.ContainsFunc(live, p.Equal) }
 	var kept []*StoredPattern
 	for i, p := range all {
-		replaces := func(later *StoredPattern) bool { return p.isVariantOf(&later.Pattern) && inUse(later) }
+		replaces := func(later *StoredPattern) bool {
+			return p.isVariantOf(&later.Pattern) && slices.ContainsFunc(m.members, func(a Member) bool {
+				sameToken := a.Principal != "" && a.Principal == p.principal
+				return later.Equal(a.Pattern) && (sameToken || slices.Equal(later.Within, p.Within))
+			})
+		}
 		fits := len(kept)+len(all)-i <= storedPatternsMax
 		if inUse(p) || (fits && !slices.ContainsFunc(all[i+1:], replaces)) {
 			kept = append(kept, p)
@@ -275,12 +288,20 @@ func (g *Memberships) hasRoomFor(d *Definition) bool {
 
 // ForgetPatterns deletes some of a group's stored patterns for which doomed is true, unless a member has them. It is
 // to be called until nothing changes. Errors are those of open.
-func (g *Memberships) ForgetPatterns(open Opener, group string, doomed func(*Pattern) bool) (Change, error) {
+//
+// runs says that the pattern's group has members. Those of another tenant's group of that name do not count.
+func (g *Memberships) ForgetPatterns(
+	open Opener, group string, doomed func(p *Pattern, runs bool) bool,
+) (Change, error) {
 	for _, d := range g.engine.patternIndex().byGroup[group] {
 		key, _ := d.patternsKey()
 		m := g.Get([]byte(key))
 		kept := slices.DeleteFunc(slices.Clone(d.patterns), func(p *StoredPattern) bool {
-			return (m == nil || m.gains(&p.Pattern)) && doomed(&p.Pattern)
+			if m != nil {
+				return m.gains(&p.Pattern) && doomed(&p.Pattern, true)
+			}
+			readers, _ := g.Reading(group, p.Set())
+			return doomed(&p.Pattern, len(readers) > 0)
 		})
 		if len(kept) < len(d.patterns) {
 			return g.define(open, patternsDefinition(key, kept))

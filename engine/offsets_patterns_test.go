@@ -29,8 +29,14 @@ func TestStoredPatternsFollowRightsAndOutliveMembers(t *testing.T) {
 		{"b", "p.*", "p.*", "o.*[o.*] p.*[p.*]"},
 		{"a", "o.*", "o.eu.*", "p.*[p.*] o.*[o.eu.*]"},
 		{"b", "q.*", "q.*", "p.*[p.*] o.*[o.eu.*] q.*[q.*]"},
+		{"a", "q.*", "q.*", "p.*[p.*] o.*[o.eu.*] q.*[q.*]"},
+		{"a", "q.*", "q.1*", "p.*[p.*] o.*[o.eu.*] q.*[q.*] q.*[q.1*]"},
+		{"b", "q.*", "q.1*", "p.*[p.*] o.*[o.eu.*] q.*[q.*] q.*[q.1*]"}, // Several tokens have had it.
 	} {
-		testkit.Must(t, w.joinPattern(step.member, step.glob, step.within))
+		m := Member{step.member, 5000, nil, &Pattern{step.glob, []string{step.within}}, "token-of-" + step.member}
+		_, err := w.memberships().Join(w.opener(), []byte("g"), m)
+		testkit.Must(t, err)
+		w.commit()
 		if got := w.storePatterns(); got != step.want {
 			t.Fatalf("got %s, want %s", got, step.want)
 		}

@@ -111,3 +111,35 @@ func TestMembersWithAPatternShareEachTopic(t *testing.T) {
 	p.do(join+`"b"}`, "!error")
 	p.do(join+`"a"}`, `"revoked":[{"topic":"o.eu","partition":1},{"topic":"o.us","partition":1}]`)
 }
+
+func TestWeakerMemberKeepsAnotherTokensStoredPattern(t *testing.T) {
+	p, s, reload := startTenants(t, "svc@read/a.,read/b.;name=svc\nweak@read/a.;name=weak")
+	const join = `POST /broker/groups/g/join {"pattern":"*","session_ms":300000,"member":"n"}`
+	p.as("svc").do(joinAll, "!error")
+	p.as("weak").do(join, "!error")
+	p.as("svc").do(`POST /broker/groups/g/leave {"member":"m"}`, "!error")
+	p.as("weak").do(join, "!error") // which stores the patterns at once
+	p.do("GET /broker/groups/g", "b.1")
+
+	reload("svc@read/a.,read/c.;name=svc\nweak@read/a.;name=weak")
+	p.as("svc").do(joinAll, "!error")
+	testkit.Must(t, s.Stop())
+	s.Start()
+	p.addr = s.Addr
+	p.do("GET /broker/groups/g", "c.1", "!b.1")
+}
+
+func TestAnotherTenantsMembersDoNotEndAStoredPattern(t *testing.T) {
+	p, _, _ := startTenants(t, "a@read+admin/a.\nb@read/b.")
+	p.as("a").visit(`"pattern":"*"`)
+	p.as("b").do(joinAll, "!error")
+	p.as("a").do("DELETE /broker/groups/g?topic=a.1", `"deleted":false`)
+	p.put("a.2", "1")
+	p.as("a").do("GET /broker/groups/g", "a.2")
+}
+
+func TestResetByPatternNeedsAdminInEachTopic(t *testing.T) {
+	p, _, _ := startTenants(t, "a@admin/a.,read/b.")
+	p.as("a").do(`POST /broker/groups/g/reset {"pattern":"*","to":"latest"}`, "a.1", "!b.1")
+	p.as("a").do(`POST /broker/groups/g/reset {"pattern":"b.*","to":"latest"}`, "forbidden")
+}
