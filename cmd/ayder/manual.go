@@ -38,6 +38,7 @@ Client:
   stream      list, write and follow Durable Streams
   token       make a token, or show what one may do
   ticket      sign a URL for a browser or a webhook
+  sql         query messages, or create a pipeline, in SQL
   query       filter and aggregate messages
   join        join two streams
   pipeline    keep a query or join running
