@@ -37,6 +37,8 @@ type NameCheck struct {
 	Borders []string
 	// CheckDefined judges the names of pipelines and definitions.
 	CheckDefined func(kind, name string) error
+	// CheckPolicy judges the patterns that have retention.
+	CheckPolicy func(glob string) error
 }
 
 // BeforeStart checks a broker whose loops have not started.
@@ -75,6 +77,9 @@ func (n NameCheck) catalogue(e *engine.Engine) (err error) {
 	}
 	for _, d := range e.Definitions().All() {
 		err = cmp.Or(err, n.CheckDefined(d.Kind, d.Name))
+	}
+	for _, p := range e.PatternPolicies() {
+		err = cmp.Or(err, n.CheckPolicy(p.Glob))
 	}
 	return err
 }

@@ -165,13 +165,22 @@ func (r *Router) keepsNames(t *Table) broker.NameCheck {
 		}
 		return nil
 	}
-	return broker.NameCheck{Borders: t.borders(), Check: check, CheckDefined: func(kind, name string) error {
+	defined := func(kind, name string) error {
 		// One whose name has not led here before was placed with Ayder-Cluster, and stays in reach that way.
 		if !FoundByName(kind) || r.logged().table.Owner([]byte(name)) != r.options.Self {
 			return nil
 		}
 		return check(kind, []byte(name))
-	}}
+	}
+	// Such a policy would miss the other cluster's topics, and no request could reach it to change or remove it.
+	policy := func(glob string) error {
+		if t.CheckPattern(glob) != nil || t.Owner([]byte(glob)) != r.options.Self {
+			return fmt.Errorf("the routes give names of the pattern %q to another cluster, but it has retention here, "+
+				"in %s; set its limits to 0 first, and afterwards set them in each cluster", glob, r.options.Self)
+		}
+		return nil
+	}
+	return broker.NameCheck{Borders: t.borders(), Check: check, CheckDefined: defined, CheckPolicy: policy}
 }
 
 // FoundByName reports whether things of a kind live with their topics, but are asked for by a name of their own.

@@ -110,6 +110,22 @@ func TestRoutesStrandNoDefinition(t *testing.T) {
 	r.AwaitSettled()
 }
 
+func TestRoutesStrandNoRetentionPattern(t *testing.T) {
+	t.Parallel()
+	r := servertest.StartRouted(t, 1, "shop. a", servertest.Options{})
+	main, first := firstOf(t, r, "main"), r.Clusters["main"]
+	main.want(200, `POST /broker/retention {"pattern":"other.*","ttl_ms":9000000}`)
+	for _, glob := range []string{"new.*", "n*"} {
+		main.want(200, `POST /broker/retention {"pattern":"`+glob+`","ttl_ms":9000000}`)
+		r.SetRoutes("shop. a\nnew. a", "main")
+		first.WaitLog(first.Nodes[0], `the pattern \"`+glob+`\" to another cluster`)
+		main.want(200, `POST /broker/retention {"pattern":"`+glob+`","ttl_ms":0}`)
+		r.SetRoutes("shop. a", "main")
+	}
+	r.SetRoutes("shop. a\nnew. a")
+	r.AwaitSettled()
+}
+
 func TestRoutesSendAWaitingTakeAfterItsTopic(t *testing.T) {
 	t.Parallel()
 	r := servertest.StartRouted(t, 1, "shop. a", servertest.Options{})
