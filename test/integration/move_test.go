@@ -226,6 +226,18 @@ func TestAMoveKeepsSettingsAndMessages(t *testing.T) {
 	}
 }
 
+func TestAMoveKeepsTheLimitsOfAPatternAndSaysThatItStays(t *testing.T) {
+	t.Parallel()
+	from, _ := startMoveSite(t)
+	to, _ := startMoveSite(t)
+	from.must("POST", "/retention", `{"pattern":"o.*","ttl_ms":3600000}`)
+	from.send("o.eu", 0, "a")
+	from.move(0, "retention by pattern does not move, and differs", "o.eu", "--to-server", to.addr())
+	if ttl := to.must("GET", "/topics/o.eu", "")["ttl_ms"]; ttl != 3600000.0 {
+		t.Errorf("the new topic's ttl_ms is %v", ttl)
+	}
+}
+
 // configureAsKafka does what only Kafka's clients can: it sets configs, and commits with metadata.
 func configureAsKafka(c *broker.Call, topic string, configs engine.Configs, group, metadata string) error {
 	err := c.ConfigureTopic(topic, false, func(spec *engine.TopicSpec) (none engine.RetentionUpdate, _ error) {

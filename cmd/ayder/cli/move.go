@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -296,10 +297,27 @@ func (m *mover) finish() error {
 	return m.step(&m.to, "finish", map[string]any{"settings": m.from.Settings, "source": first, "shifts": shifts})
 }
 
+// notePatternRetention warns if patterns treat the two names differently. The move is done, so this cannot fail it.
+func (m *mover) notePatternRetention() {
+	var from, to struct {
+		Limits map[string]uint64 `json:"pattern_retention"`
+	}
+	err := cmp.Or(m.from.client.fetch(m.ctx, getCall(m.from.path(""), nil), &from),
+		m.to.client.fetch(m.ctx, getCall(m.to.path(""), nil), &to))
+	switch {
+	case err != nil:
+		m.notice("retention by pattern does not move, and could not be compared: %v", err)
+	case !maps.Equal(from.Limits, to.Limits):
+		m.note("retention by pattern does not move, and differs for %s: it keeps its old limits as its own, but new "+
+			"topics there do not get them; see ayder topic policies", m.destination)
+	}
+}
+
 // report names what was left even with --quiet, because it may be lost with the old topic.
 func (m *mover) report() error {
 	m.notice("%s has moved to %s. The old topic refuses messages and commits; delete it once all clients and links "+
 		"have the new address.", m.from.name, m.destination)
+	m.notePatternRetention()
 	left := slices.Concat(m.from.Stays, m.notes)
 	for _, text := range left {
 		fmt.Fprintln(m.Err, "ayder:", text)
