@@ -33,7 +33,7 @@ func TestAuthOfEveryRoute(t *testing.T) {
 		"Bearer p":  auth.Read | auth.Write | auth.Admin,
 	}
 	eachRoute(func(r *route, path, body string) {
-		path = withQuery(path)
+		path = withQueryOf(r, path)
 		method, what := r.method.String(), r.method.String()+" "+path
 		if r.is(anyToken) && r.method == httpparse.POST {
 			r.role = auth.Read // which the URL in its body needs
@@ -92,6 +92,9 @@ func TestAuthOfEveryRoute(t *testing.T) {
 			}
 			if strings.Contains(r.path, "{schedule}") {
 				name = `"t-daily"`
+			}
+			if strings.HasSuffix(r.path, "/delete-topics") {
+				name = `"t-doomed*"`
 			}
 			if strings.Contains(r.path, "{pipeline}") { // its topics' names are not the token's to learn
 				name = `pipeline "p"`

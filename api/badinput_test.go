@@ -262,12 +262,18 @@ func everyRouteFixture(t *testing.T) *clusterFixture {
 	return f
 }
 
+// withQueryOf is withQuery for a path whose methods differ in that.
+func withQueryOf(r *route, path string) string {
+	if routeNames[r.id] == "POST /broker/delete-topics" { // only its GET has a query
+		return path
+	}
+	return withQuery(path)
+}
+
 func TestEveryRouteWorksAsTheTestsCallIt(t *testing.T) {
 	f := everyRouteFixture(t)
 	eachRoute(func(r *route, path, body string) {
-		if routeNames[r.id] != "POST /broker/delete-topics" { // only its GET has a query
-			path = withQuery(path)
-		}
+		path = withQueryOf(r, path)
 		if status, text, _ := f.raw(r.method.String(), path, f.prepare(r, body)); status != 200 {
 			t.Errorf("%s %s: %d %s", r.method, path, status, text)
 		}

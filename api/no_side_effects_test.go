@@ -95,7 +95,7 @@ func TestForeignTokensLeaveNoTrace(t *testing.T) {
 	was := foreign()
 	eachRoute(func(r *route, path, body string) {
 		generation := fmt.Sprintf(`,"generation":%d}`, moving.Generation)
-		path = withQuery(path)
+		path = withQueryOf(r, path)
 		if strings.HasSuffix(r.path, "/poll") {
 			path += fmt.Sprintf("&generation=%d", moving.Generation)
 		}
