@@ -84,7 +84,8 @@ func (l *openLoopLoad) run(ctx context.Context) {
 
 // dispatch waits until a request is due and a writer is free, and reports whether that came before the end of ctx.
 func (l *openLoopLoad) dispatch(ctx context.Context, due time.Duration, requests chan<- time.Duration) bool {
-	if wait := due - l.now(); wait > 0 {
+	// An interrupt ends the sleep a moment before it reaches ctx.
+	for wait := due - l.now(); wait > 0 && ctx.Err() == nil; wait = due - l.now() {
 		l.sleep(wait)
 	}
 	if ctx.Err() != nil {

@@ -138,6 +138,17 @@ func TestBenchAtRateOwesNothingAfterAnInterrupt(t *testing.T) {
 	})
 }
 
+func TestBenchAtRateSendsNothingEarlyIfASleepIsCutShort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := simulatedLoad()
+		l.total, l.sleep = 2, func(d time.Duration) { time.Sleep(min(d, 100*time.Microsecond)) }
+		l.run(t.Context())
+		if l.lastSent < l.dueAt(1) {
+			t.Errorf("the second request was sent after %v", l.lastSent)
+		}
+	})
+}
+
 // A busy machine makes most sleeps late, but a timer that counts milliseconds makes all of them so.
 func TestExactSleep(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
