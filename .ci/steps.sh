@@ -141,6 +141,7 @@ step_duckdb() {
 
 step_manual() {
 	need install_kubernetes
+	need install_parquet
 	all_tests ./test/manual
 }
 
@@ -162,6 +163,7 @@ step_old-tests() {
 step_s3() {
 	need conda_forge minio minio minio-server
 	need conda_forge seaweedfs weed seaweedfs
+	need install_parquet
 	tests_named RealS3
 }
 

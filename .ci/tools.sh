@@ -39,6 +39,15 @@ install_duckdb() {
 		{ rm -rf bin/duckdb && lacking DuckDB pip; }
 }
 
+# install_parquet gets the readers of tiered topics' files. DuckDB needs httpfs for S3, and checks its signature. That
+# package is behind DuckDB's releases, so this is not the DuckDB of install_duckdb.
+install_parquet() {
+	local packages=(--only-binary :all: duckdb==1.5.5 duckdb-extension-httpfs==1.5.5 pyarrow==27.0.0)
+	bin/parquet/bin/pip -q install "${packages[@]}" 2>/dev/null ||
+		{ python3 -m venv bin/parquet && bin/parquet/bin/pip -q install "${packages[@]}"; } ||
+		{ rm -rf bin/parquet && lacking "DuckDB and pyarrow" pip; }
+}
+
 install_browser() { debian chromium chromium-headless-shell; }
 
 # install_axe gets what judges the console's accessibility, and nothing else of what tools/web names.
