@@ -22,7 +22,7 @@ import (
 	"ayder/aof"
 )
 
-// bucket is a Store on an S3 server. It makes its four requests itself, and has the library only sign them: the
+// bucket is a Store on an S3 server. It makes its few requests itself, and has the library only sign them: the
 // library's client changes the host, and takes a web page for an empty listing or a missing object.
 type bucket struct {
 	endpoint     endpoint
@@ -131,8 +131,8 @@ func (b *bucket) explainMissing(ctx context.Context, name string, err error) err
 	} else if r.Code != "AccessDenied" || errors.Is(err, ErrUnavailable) {
 		return err
 	}
-	failed := b.list(ctx, b.key(name), "", 0, func(key, _ string) error {
-		if key == b.key(name) {
+	failed := b.list(ctx, b.key(name), "", 0, func(o listed) error {
+		if o.Key == b.key(name) {
 			return err
 		}
 		return nil

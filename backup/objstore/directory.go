@@ -84,13 +84,25 @@ func (d directory) Put(ctx context.Context, name string, data []byte, once bool)
 func (d directory) put(ctx context.Context, name string, data []byte, once bool) error {
 	path := d.path(name)
 	tmp := path + "." + rand.Text() + tmpSuffix // two servers may write the same object
-	if err := d.makeFolder(filepath.Dir(path)); err != nil {
-		return d.explainMissing(err)
+	for try := 1; ; try++ {
+		err := d.makeFolder(name)
+		if err != nil {
+			err = d.explainMissing(err)
+		} else {
+			err = atomicfile.Write(guardedRenameFS{aof.AtomicFS{FS: d.files(d.fs, d.root)}, ctx, once}, path, tmp, data)
+		}
+		if !isNested(name) || !errors.Is(err, fs.ErrNotExist) || try == tries { // a Delete may have removed the folder
+			return err
+		}
 	}
-	return atomicfile.Write(guardedRenameFS{aof.AtomicFS{FS: d.files(d.fs, d.root)}, ctx, once}, path, tmp, data)
 }
 
-func (d directory) makeFolder(path string) error {
+// makeFolder makes the folder of an object.
+func (d directory) makeFolder(name string) error {
+	if isNested(name) {
+		return d.makeFolders(filepath.Dir(name))
+	}
+	path := filepath.Dir(d.path(name))
 	if _, err := d.fs.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -162,18 +174,37 @@ func skip(r io.Reader, bytes int64) (err error) {
 }
 
 func (d directory) List(ctx context.Context, folder, after string, visit func(Entry) error) error {
+	return visitBatches(ctx, d, func(name string) error {
+		if name <= after {
+			return nil
+		}
+		return visit(Entry{Name: name})
+	}, func(send func([]string) error) error { return d.readNames(folder, send) })
+}
+
+// visitBatches runs read on a worker, which is left behind if it hangs, and visits what it sends.
+func visitBatches[T any](
+	ctx context.Context, d directory, visit func(T) error, read func(send func([]T) error) error,
+) error {
 	w := watch(ctx, 0)
 	defer w.stop()
-	batches := make(chan []string)
-	done := d.workers.start(w, func() error { return d.readNames(w.ctx, folder, batches) })
+	batches := make(chan []T)
+	done := d.workers.start(w, func() error {
+		return read(func(batch []T) error {
+			select {
+			case batches <- batch:
+				return nil
+			case <-w.ctx.Done():
+				return w.ctx.Err()
+			}
+		})
+	})
 	for {
 		select {
-		case names := <-batches:
+		case batch := <-batches:
 			w.timer.Stop() // the visitor's time is not the file system's
-			for _, name := range names {
-				if name <= after {
-					continue
-				} else if err := visit(Entry{Name: name}); err != nil {
+			for _, item := range batch {
+				if err := visit(item); err != nil {
 					return err
 				}
 			}
@@ -186,15 +217,8 @@ func (d directory) List(ctx context.Context, folder, after string, visit func(En
 	}
 }
 
-func (d directory) readNames(ctx context.Context, folder string, batches chan<- []string) error {
-	err := d.fs.ListInParts(d.path(folder), namesAtOnce, func(names []string) error {
-		select {
-		case batches <- names:
-			return nil
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	})
+func (d directory) readNames(folder string, send func([]string) error) error {
+	err := d.fs.ListInParts(d.path(folder), namesAtOnce, send)
 	if errors.Is(err, fs.ErrNotExist) {
 		return d.explainMissing(nil)
 	}
@@ -203,10 +227,14 @@ func (d directory) readNames(ctx context.Context, folder string, batches chan<- 
 
 func (d directory) Delete(ctx context.Context, name string) error {
 	_, err := d.call(ctx, 0, func(*watchdog) ([]byte, error) {
-		if err := d.files(d.fs, d.root).Remove(d.path(name)); !errors.Is(err, fs.ErrNotExist) {
+		err := d.files(d.fs, d.root).Remove(d.path(name))
+		if errors.Is(err, fs.ErrNotExist) {
+			err = d.explainMissing(nil)
+		}
+		if err != nil || !isNested(name) {
 			return nil, err
 		}
-		return nil, d.explainMissing(nil)
+		return nil, d.removeEmptyFolders(filepath.Dir(name))
 	})
 	return err
 }

@@ -17,7 +17,13 @@ type page struct {
 	IsTruncated           *bool
 	NextContinuationToken string
 	EncodingType          string
-	Contents              []struct{ Key, StorageClass string }
+	Contents              []listed
+}
+
+// listed is an object on a page.
+type listed struct {
+	Key, StorageClass string
+	Size              int64
 }
 
 // decode tells whether an answer is a page. Some stores have a name of their own for its root.
@@ -51,11 +57,11 @@ func (b *bucket) listFolder(ctx context.Context, folder, after string, pageSize 
 	if after != "" {
 		after = prefix + after
 	}
-	return b.list(ctx, prefix, after, pageSize, func(key, class string) error {
-		if key <= max(after, prefix) {
+	return b.list(ctx, prefix, after, pageSize, func(o listed) error {
+		if o.Key <= max(after, prefix) {
 			return nil
 		}
-		return visit(Entry{Name: key[len(prefix):], Archived: b.endpoint.archives(class)})
+		return visit(Entry{Name: o.Key[len(prefix):], Archived: b.endpoint.archives(o.StorageClass)})
 	})
 }
 
@@ -84,13 +90,11 @@ func (c cursor) query(prefix string, pageSize int) url.Values {
 	return query
 }
 
-// list visits the keys with a prefix, with their storage classes. A store may show those up to after, too. A pageSize
-// of 0 leaves the choice to the store.
+// list visits the objects with a prefix. A store may show those up to after, too. A pageSize of 0 leaves
+// the choice to the store.
 //
 // It falls back to the first version of listings if the store refuses the second, or ignores its parameters.
-func (b *bucket) list(
-	ctx context.Context, prefix, after string, pageSize int, visit func(key, class string) error,
-) error {
+func (b *bucket) list(ctx context.Context, prefix, after string, pageSize int, visit func(listed) error) error {
 	c := cursor{after: after, firstVersion: b.firstVersion.Load()}
 	for reached := after; ; {
 		var p page
@@ -110,7 +114,7 @@ func (b *bucket) list(
 				return fmt.Errorf("%s lists %.100q under %s: check the endpoint", b.endpoint, key, prefix)
 			}
 			reached = max(reached, key)
-			if err := visit(key, object.StorageClass); err != nil {
+			if err := visit(listed{key, object.StorageClass, object.Size}); err != nil {
 				return err
 			}
 		}

@@ -109,7 +109,7 @@ func (b *bucket) exchange(w *watchdog, r request, k keys) (*answer, error) {
 	defer in.Body.Close()
 	w.progress()
 	limit := int64(answerBytesMax)
-	if r.method == http.MethodGet && r.key != "" && in.StatusCode == http.StatusOK {
+	if r.method == http.MethodGet && r.key != "" && in.StatusCode/100 == 2 {
 		limit = objectBytesMax
 	}
 	body, err := readAll(w, io.LimitReader(in.Body, limit+1), in.ContentLength)

@@ -32,16 +32,17 @@ type Entry struct {
 	Archived bool   // by its storage class, Get returns ErrArchived, unless somebody has thawed it for a while
 }
 
-// Store holds objects with names like folder/name. Its methods block, may be called concurrently, and keep no slice. A
-// call returns when its context ends, with that error, or when it makes no progress, with ErrUnavailable. A call that
-// fails may still have had its effect, or have it later.
+// Store holds objects with names like folder/name; folders may be nested. Its methods block, may be called
+// concurrently, and keep no slice. A call returns when its context ends, with that error, or when it makes no progress,
+// with ErrUnavailable. A call that fails may still have had its effect, or have it later.
 type Store interface {
 	// Put stores an object, whole or not at all. With once, it returns ErrExists instead of replacing one. That may
 	// be its own, if it has repeated a request whose answer was lost.
 	Put(ctx context.Context, name string, data []byte, once bool) error
 	// Get returns an object, ErrArchived, or ErrNotFound if the store itself says or lists that there is none.
 	Get(ctx context.Context, name string) ([]byte, error)
-	// List visits the objects in a folder that sort after a name, which may be empty, in any order.
+	// List visits the objects in a folder that sort after a name, which may be empty, in any order. The folder must
+	// have no folders in it: see Walk.
 	List(ctx context.Context, folder, after string, visit func(Entry) error) error
 	// Delete removes an object, if it exists.
 	Delete(ctx context.Context, name string) error

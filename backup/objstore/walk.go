@@ -1,0 +1,67 @@
+package objstore
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"path"
+	"strings"
+)
+
+// Object is what Walk finds.
+type Object struct {
+	Name     string // below the folder, with slashes
+	Size     int64  // in bytes; -1 if the store is no Walker
+	Archived bool   // as for an Entry
+}
+
+// Walker is a Store that can list nested folders with sizes, or that wraps one.
+type Walker interface {
+	Walk(ctx context.Context, folder string, visit func(Object) error) error
+}
+
+// Walk visits the objects in a folder and in all folders below it, in any order. Of a store that is no Walker, it
+// visits what List does.
+func Walk(ctx context.Context, s Store, folder string, visit func(Object) error) error {
+	if walker, ok := s.(Walker); ok {
+		return walker.Walk(ctx, folder, visit)
+	}
+	return s.List(ctx, folder, "", func(e Entry) error { return visit(Object{e.Name, -1, e.Archived}) })
+}
+
+func (b *bucket) Walk(ctx context.Context, folder string, visit func(Object) error) error {
+	prefix := b.key(folder) + "/"
+	return b.list(ctx, prefix, "", 0, func(o listed) error {
+		if strings.HasSuffix(o.Key, "/") { // some tools mark a folder with an empty object
+			return nil
+		}
+		return visit(Object{o.Key[len(prefix):], o.Size, b.endpoint.archives(o.StorageClass)})
+	})
+}
+
+func (d directory) Walk(ctx context.Context, folder string, visit func(Object) error) error {
+	return visitBatches(ctx, d, visit, func(send func([]Object) error) error { return d.walk(folder, "", send) })
+}
+
+// walk skips what is deleted meanwhile. Links that form a cycle end in an error of Stat.
+func (d directory) walk(folder, below string, send func([]Object) error) error {
+	return d.readNames(path.Join(folder, below), func(names []string) error {
+		for _, name := range names {
+			name = path.Join(below, name)
+			info, err := d.fs.Stat(d.path(path.Join(folder, name)))
+			switch {
+			case errors.Is(err, fs.ErrNotExist):
+				err = d.explainMissing(nil)
+			case err != nil:
+			case info.IsDir():
+				err = d.walk(folder, name, send)
+			default:
+				err = send([]Object{{Name: name, Size: info.Size()}})
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
