@@ -106,6 +106,8 @@ var arrows = map[string][]string{
 		"api/wire", "broker/...", "engine", "netpoll", "internal/budget", "internal/clock", "internal/record",
 		"internal/remote",
 	},
+	// The files of a tiered topic; knows no store.
+	"tier/parquetfile": {"internal/record"},
 	// Knows the links of other servers that call this one.
 	"link/edges": {"broker/...", "engine", "internal/budget", "internal/clock"},
 	// What every face asks for; knows no HTTP.
@@ -204,9 +206,11 @@ var modules = map[string][]string{
 	"github.com/cespare/xxhash/v2":            {"api/coding"},
 	"github.com/klauspost/compress": {
 		"api", "api/coding", "internal/fileformat", "query/schema", "internal/recordbatch", "link",
-		"aof/internal/cold", "tools/damagetest", "backup/archive",
+		"aof/internal/cold", "tools/damagetest", "backup/archive", "tier/parquetfile",
 	},
 	"github.com/go-jose/go-jose/v4": {"internal/jwt", "test/testkit/jwttest"},
+
+	"github.com/parquet-go/parquet-go": {"tier/parquetfile"},
 
 	"github.com/minio/minio-go/v7": {"backup/objstore"},
 	"golang.org/x/crypto":          {"backup/archive"},
