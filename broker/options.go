@@ -94,7 +94,7 @@ func (o *Options) allSupport(f raftlog.Feature) bool {
 	return o.AllSupport == nil ||
 		(f <= raftlog.FeatureConfigs && (e.ConfigsInUse() || e.WideNamesInUse() || e.KafkaGroups().InUse())) ||
 		(f <= raftlog.FeatureRunners && e.Definitions() != nil) ||
-		(f <= raftlog.FeatureJournals && (e.JournalsInUse() || e.HasStoredPatterns())) ||
+		(f <= raftlog.FeatureJournals && (e.JournalsInUse() || e.HasStoredPatterns() || e.TiersInUse())) ||
 		o.AllSupport(f)
 }
 

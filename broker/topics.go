@@ -197,6 +197,8 @@ func topicError(err error, name string) error {
 		return problem.BadCompaction.With("%v", err)
 	case errors.Is(err, engine.ErrCompactRocket), errors.Is(err, engine.ErrUnfinishedRocket):
 		return problem.NeedsSealed.With("%v", err)
+	case errors.Is(err, engine.ErrUntierable):
+		return problem.TierConflict.With("%v", err)
 	case errors.Is(err, engine.ErrTopicLimit):
 		return problem.LimitReached.With("%v", err)
 	}

@@ -124,7 +124,7 @@ func (s *section) alreadyRestored(asOf uint64) bool { return !s.live && s.index 
 // offsets. In recovery it may come from a damaged or foreign file, and is an error.
 func (e *Engine) apply(f *record.Frame, sec *record.Section, live bool) error {
 	s := section{*sec, f.Index, f.TimeMs, live}
-	if sec.Type != record.SectionRecords || IsInternal(sec.Stream) || IsJournal(sec.Stream) {
+	if sec.Type != record.SectionRecords || IsInternal(sec.Stream) || hasCountedRecords(sec.Stream) {
 		return handlerOf(sec).apply(e, s)
 	}
 	p, err := e.partitionToChange(&s) // messages take no indirect call

@@ -89,6 +89,11 @@ func (e *Engine) admitCompaction(id uint32, name string) error {
 	if t != nil && t.spec.OnlyUnfinished {
 		return t.spec.checkUnfinished(true)
 	}
+	if t != nil {
+		if why := e.whyTierForbidsCompaction(t); why != "" {
+			return conflict(not+"%s", name, why)
+		}
+	}
 	for _, p := range e.Pipelines() {
 		if p.spec.DeadLetters.Topic == id {
 			return conflict(not+"a pipeline keeps its dead letters there", name)

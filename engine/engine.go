@@ -80,6 +80,7 @@ type Engine struct {
 	schemas     Schemas
 	subjects    Subjects
 	definitions definitions
+	tiers       tiers
 	requestKeys RequestKeys
 	keyBudget   *dedupe.Budget
 	sessions    dedupe.Sessions
@@ -143,8 +144,8 @@ func (e *Engine) EmptyShard() *Shard { return newShard(e, len(e.shards)) }
 // ShardOf returns the number of the shard that owns a partition. Neighbouring partitions, and
 // the first partitions of neighbouring topics, fall on different shards.
 func (e *Engine) ShardOf(s record.Stream) int {
-	if IsJournal(s) {
-		s.Topic = 0 // see Pipeline.Journal
+	if hasCountedRecords(s) {
+		s.Topic = 0 // see Pipeline.Journal and ManifestStream
 	}
 	return int((uint64(s.Topic) + uint64(s.Partition)) % uint64(len(e.shards)))
 }

@@ -26,6 +26,13 @@ func (e *Engine) Obsolete(sec *record.Section, groups map[string]bool) bool {
 		record.SectionBoot, record.SectionPipelineDelete, record.SectionProducer, record.SectionForgetKeys,
 		record.SectionCompaction, record.SectionJournaledStep:
 		return false // only numbers
+	case record.SectionTierRule:
+		d := codec.NewReader(sec.Body)
+		r, _ := readTierRule(&d)
+		_, kept := e.tiers.patterns.Load().get(r.Glob)
+		return r.Glob != "" && !kept
+	case record.SectionManifest:
+		return len(sec.Body) > 0 && e.Manifest(uint32(sec.Base)) == nil
 	case record.SectionSchema:
 		return false // never deleted
 	case record.SectionDefinition: // Each start writes the epochs, which are only numbers and random ids.

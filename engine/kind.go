@@ -87,7 +87,7 @@ func init() {
 		&topicKind, &ownerKind, &messageKind, &gapKind, &rocketKind, &retentionKind, &unfinishedKind,
 		&producerKind, &offsetKind, &memberKind, &kafkaGroupKind, &queueKind, &foreignKind, &pipelineKind, &stepKind,
 		&journalKind, &kvKind, &streamKind, &compactionKind, &configKind, &metadataKind, &controlKind, &requestKeyKind,
-		&sessionKind, &compressedKind, &patternPolicyKind,
+		&sessionKind, &compressedKind, &patternPolicyKind, &tierKind,
 	}
 	for i := range handlers {
 		handlers[i] = &unknownSection
@@ -134,10 +134,20 @@ func handlerOf(sec *record.Section) *handler {
 			}
 		}
 	}
-	if sec.Type == record.SectionRecords && IsJournal(sec.Stream) {
-		return &journalRecords
+	if sec.Type == record.SectionRecords && hasCountedRecords(sec.Stream) {
+		return &countedRecords
 	}
 	return handlers[sec.Type]
+}
+
+// hasCountedRecords reports whether a stream is a pipeline's journal or a manifest.
+func hasCountedRecords(s record.Stream) bool { return s.Topic >= manifestTopics }
+
+// countedRecords handles their records, which change nothing: a command in the same frame counts them.
+var countedRecords = handler{
+	typ:     record.SectionRecords,
+	apply:   func(*Engine, section) error { return nil },
+	salvage: func(*Salvager, section) error { return nil },
 }
 
 // onCatalogueShard handles a command about state that only the catalogue's shard needs in order to apply frames.

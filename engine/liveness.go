@@ -22,6 +22,9 @@ func (e *Engine) FloorOf(s record.Stream) (offset uint64, kept bool) {
 	if IsJournal(s) {
 		return e.journalFloor(s)
 	}
+	if isManifest(s) {
+		return e.manifestFloor(s)
+	}
 	return 0, !e.catalogue.deleted(s.Topic)
 }
 

@@ -11,7 +11,7 @@ import (
 // the next replay would skip the frames that take these indexes. No loop may be running.
 func (e *Engine) Reach() uint64 {
 	reach := max(e.definitions.skipTo, e.kafkaGroups.skipTo, e.memberships.skipTo, e.pipelines.skipTo,
-		e.requestKeys.skipTo, e.schemas.skipTo, e.streams.skipTo, e.subjects.skipTo)
+		e.requestKeys.skipTo, e.schemas.skipTo, e.streams.skipTo, e.subjects.skipTo, e.tiers.skipTo)
 	for i := range e.kv {
 		reach = max(reach, e.kv[i].skipTo)
 	}
@@ -39,6 +39,13 @@ func (e *Engine) NeededBefore(begin uint64, first func(record.Stream) uint64) ma
 		s := p.Journal()
 		r := Range{e.SkipGaps(s, st.applied.JournalFirst), min(first(s), st.applied.JournalNext)}
 		if r.First < r.Next && p.created < begin {
+			needed[s] = r
+		}
+	}
+	for m := range e.Manifests() {
+		s := ManifestStream(m.Topic)
+		r, t := Range{e.SkipGaps(s, m.First), min(first(s), m.Next)}, e.TopicByID(m.Topic)
+		if r.First < r.Next && (t == nil || t.created < begin) {
 			needed[s] = r
 		}
 	}

@@ -23,10 +23,38 @@ const (
 	kafkaMemberBytes  = 300
 	schemaBytes       = 200
 	definitionBytes   = 150
+	tierRuleBytes     = 48
+	manifestBytes     = 240
+	tierFileBytes     = 80
+	tierEndBytes      = 24
+	tierPartBytes     = 40
+	tierNoteBytes     = 32
 )
 
-// TopicBytes is for topics and their partitions, with the sparse indexes but without the log's own.
-func (e *Engine) TopicBytes() int64 { return e.catalogue.memory.Load() + e.indexMemory.sum() }
+// TopicBytes is for topics and their partitions, with the sparse indexes but without the log's own, and for their tier
+// rules and manifests.
+func (e *Engine) TopicBytes() int64 {
+	size := e.catalogue.memory.Load() + e.indexMemory.sum()
+	if l := e.tiers.manifests.Load(); l != nil {
+		size += l.bytes
+	}
+	return size
+}
+
+func (m *Manifest) memoryBytes() int64 {
+	if m == nil {
+		return 0
+	}
+	size := manifestBytes + len(m.Name) + len(m.Folder) + len(m.Branch) + len(m.Ends)*tierEndBytes +
+		8*(len(m.Gone)+len(m.Erased))
+	for _, note := range m.Notes {
+		size += tierNoteBytes + 8*len(note.Floors)
+	}
+	if f := m.Pending; f != nil {
+		size += tierFileBytes + len(f.Name) + len(f.Parts)*tierPartBytes
+	}
+	return int64(size)
+}
 
 // countIndex is called when the partition's sparse index may have changed.
 func (p *Partition) countIndex() {
@@ -37,7 +65,11 @@ func (p *Partition) countIndex() {
 }
 
 func (t *Topic) memoryBytes() int64 {
-	return int64(topicBytes + len(t.spec.Name) + len(t.partitions)*partitionBytes)
+	size := topicBytes + len(t.spec.Name) + len(t.partitions)*partitionBytes
+	if t.tier != nil {
+		size += tierRuleBytes
+	}
+	return int64(size)
 }
 
 // KVBytes is for the keys of the key-value store, with the deleted ones that it remembers.

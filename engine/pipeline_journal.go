@@ -25,13 +25,6 @@ var journalKind = stateKind{
 	repair:             repair{reserve: (*Salvager).reserveJournals, giveUp: (*Salvager).giveUpJournals},
 }
 
-// journalRecords handles a journal's records, which change nothing: the step in the same frame counts them.
-var journalRecords = handler{
-	typ:     record.SectionRecords,
-	apply:   func(*Engine, section) error { return nil },
-	salvage: func(*Salvager, section) error { return nil },
-}
-
 // journalTopics is where the topic ids of journals begin, far above those of topics.
 const journalTopics = 1 << 31
 

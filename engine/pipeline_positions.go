@@ -184,7 +184,7 @@ func (e *Engine) positionTable(p *Pipeline) *positionTable {
 // that the floor has overtaken loses messages anyway and keeps nothing, so one that has failed cannot fill the disk.
 func (e *Engine) neededByJournals(s record.Stream, floor uint64) uint64 {
 	first := floor
-	if floor == 0 || IsJournal(s) {
+	if floor == 0 || hasCountedRecords(s) {
 		return first
 	}
 	for _, p := range e.Pipelines() {

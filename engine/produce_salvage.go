@@ -32,6 +32,10 @@ func (v *Salvager) reserve(s record.Stream, next uint64) error {
 		v.reservePipelineID(s.Topic - journalTopics)
 		return nil
 	}
+	if isManifest(s) {
+		v.reserveTierFiles(s, next)
+		return nil
+	}
 	p, err := v.partition(s, Sealed)
 	if p != nil {
 		v.skip(p, next)

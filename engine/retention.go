@@ -111,7 +111,7 @@ type RetentionUpdate struct {
 }
 
 // SetRetention adds a command to b that changes a policy. Errors:
-// ErrNoTopic, ErrNoPartition, ErrUnfinishedRocket, ConflictError.
+// ErrNoTopic, ErrNoPartition, ErrUnfinishedRocket, ErrUntierable, ConflictError.
 func (c *Catalogue) SetRetention(b *record.Batch, u *RetentionUpdate) error {
 	var at record.Stream
 	if u.Scope == OneTopic || u.Scope == OnePartition {
@@ -124,6 +124,12 @@ func (c *Catalogue) SetRetention(b *record.Batch, u *RetentionUpdate) error {
 		}
 		if err := t.withOnlyUnfinished(u.OnlyUnfinished).spec.checkUnfinished(t.MayHaveHoles()); err != nil {
 			return err
+		}
+		if u.turnsUnfinishedOn() {
+			if c.engine.isTieredByName(t) {
+				return fmt.Errorf(`topic %q is tiered, and one with "retain":"unfinished" %w`, t.Name(), ErrUntierable)
+			}
+			c.pending.countUnfinished(t.id, 1)
 		}
 		at = record.Stream{Topic: t.id, Partition: u.Partition}
 	}
@@ -198,6 +204,9 @@ func (e *Engine) applyRetention(sec section) error {
 	case ByPattern:
 		e.changePatternPolicy(&u)
 		return nil
+	}
+	if sec.live && u.turnsUnfinishedOn() {
+		e.catalogue.pending.countUnfinished(sec.Stream.Topic, -1)
 	}
 	t := e.catalogue.get(sec.Stream.Topic)
 	switch {

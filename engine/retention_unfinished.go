@@ -36,6 +36,20 @@ func (t *TopicSpec) checkUnfinished(compacted bool) error {
 	return nil
 }
 
+func (u *RetentionUpdate) turnsUnfinishedOn() bool {
+	return u.Scope == OneTopic && u.SetUnfinished && u.OnlyUnfinished
+}
+
+// countUnfinished never goes below 0, because the command that comes with a topic's creation is not counted.
+func (c *pendingTopics) countUnfinished(topic uint32, more int) {
+	if c.unfinished == nil {
+		c.unfinished = map[uint32]int{}
+	}
+	if c.unfinished[topic] += more; c.unfinished[topic] <= 0 {
+		delete(c.unfinished, topic)
+	}
+}
+
 // holder keeps the floors of a topic with OnlyUnfinished from passing what it has not finished.
 type holder interface {
 	// needs returns the first offset of p that the holder may still read, by its applied state. No later call may

@@ -30,7 +30,9 @@ type Salvager struct {
 	blank        []uint64            // ids of missing schemas
 	skipped      map[*Partition]bool // their byte counts lack the missing messages
 	streamLosses map[string]*streamLoss
-	lostSteps    map[uint32]bool // by pipeline: some of its journaled steps are missing
+	lostSteps    map[uint32]bool   // by pipeline: some of its journaled steps are missing
+	headAt       map[uint32]uint64 // by topic: the index of its manifest's last command
+	tierFiles    map[uint32]uint64 // by topic: the end that its manifest's stream is known to have had
 }
 
 // Range is the offsets from First up to but not including Next.
@@ -64,6 +66,7 @@ func NewSalvager(e *Engine) *Salvager {
 	return &Salvager{
 		Engine: e, held: map[record.Stream]heldRecords{}, skipped: map[*Partition]bool{},
 		streamLosses: map[string]*streamLoss{}, lostSteps: map[uint32]bool{},
+		headAt: map[uint32]uint64{}, tierFiles: map[uint32]uint64{},
 	}
 }
 

@@ -112,6 +112,7 @@ type Topic struct {
 	former     []formerSize      // oldest first; never changes
 	owner      string            // see Engine.Owner
 	readers    *topicReaders     // shared by all copies of the topic
+	tier       *TierRule         // its own, or nil; never changes
 
 	compactionAt uint64 // index of the frame that last changed spec.Compaction, 0: none has
 }
@@ -152,7 +153,7 @@ type Catalogue struct {
 	list   atomic.Pointer[topicList] // safe: a list never changes up to its last id
 	every  atomic.Pointer[Policy]    // the policy of all topics, or nil; shared like list
 
-	byPattern atomic.Pointer[patternPolicies] // shared like list
+	byPattern atomic.Pointer[globTable[PatternPolicy]] // shared like list
 
 	pending    pendingTopics // the writer's own
 	partitions int           // of all topics; the writer's own

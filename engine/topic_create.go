@@ -33,7 +33,8 @@ type pendingTopics struct {
 	growing     map[uint32]growth
 	configuring map[uint32]*record.Batch
 	compacting  map[uint32]*record.Batch
-	partitions  int // that all of these add
+	unfinished  map[uint32]int // commands that turn OnlyUnfinished on
+	partitions  int            // that all of these add
 }
 
 type creation struct {

@@ -58,6 +58,7 @@ const (
 
 	// FeatureJournals is journaled steps of pipelines, extended specifications and their updates.
 	FeatureJournals Feature = transport.MinorJournals
+	FeatureTiers    Feature = transport.MinorJournals // tier rules and manifests
 )
 
 // AllSupport reports whether f may be written: the last hello of every other member said that it knows it.

@@ -25,7 +25,7 @@ var statuses = map[int][]*problem.Error{
 		problem.PageUnknown,
 		problem.FewerPartitions, problem.NotClustered, problem.NodeConflict, problem.LimitReached,
 		problem.CompactionConflict, problem.LinkConflict, problem.PositionMismatch, problem.StaleReceipt,
-		problem.ScheduleBusy, problem.Uncertain, problem.PipelineConflict,
+		problem.ScheduleBusy, problem.Uncertain, problem.PipelineConflict, problem.TierConflict,
 		problem.TopicClosed, problem.MoveConflict,
 	},
 	410: {problem.OffsetGone, problem.StreamGone},

@@ -76,6 +76,7 @@ var (
 
 	KeyRequired        = fromState("key_required", "Every message of a compacted topic needs a key")
 	CompactionConflict = fromState("compaction_conflict", "That cannot be combined with compaction")
+	TierConflict       = fromState("tier_conflict", "That cannot be combined with tiering")
 )
 
 // Failures of the server.

@@ -50,6 +50,9 @@ const (
 	SectionCompaction SectionType = 29 // a topic's compaction is turned on or off, or changed
 
 	SectionCompressedInUse SectionType = 43 // compressed sections may follow
+
+	SectionTierRule SectionType = 46 // the tiering of a topic or a pattern is set or removed
+	SectionManifest SectionType = 47 // the manifest of a topic's tiered files has another head, or is dropped
 )
 
 // Types 11 to 13 are unused. The key-value store writes ordinary records, to topic 0.

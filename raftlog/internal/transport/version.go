@@ -18,7 +18,7 @@ const (
 	MinorHistory             // cursors, event ids and receipts that name their history; the keys' budget
 	MinorHeaders             // the headers that a push sends unchanged
 	MinorLogins              // pulls of issuers' keys; the headers of Standard Webhooks in a push; compressed batches
-	MinorJournals            // journals of pipelines; their patterns, dead letters, creators and updates
+	MinorJournals            // journals of pipelines; their patterns, dead letters, creators and updates; tiering
 	minorEnd
 )
 
