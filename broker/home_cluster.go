@@ -37,8 +37,8 @@ type NameCheck struct {
 	Borders []string
 	// CheckDefined judges the names of pipelines and definitions.
 	CheckDefined func(kind, name string) error
-	// CheckPolicy judges the patterns that have retention.
-	CheckPolicy func(glob string) error
+	// CheckPolicy judges the patterns that have a setting. undo says how to remove that.
+	CheckPolicy func(glob, setting, undo string) error
 }
 
 // BeforeStart checks a broker whose loops have not started.
@@ -79,7 +79,10 @@ func (n NameCheck) catalogue(e *engine.Engine) (err error) {
 		err = cmp.Or(err, n.CheckDefined(d.Kind, d.Name))
 	}
 	for _, p := range e.PatternPolicies() {
-		err = cmp.Or(err, n.CheckPolicy(p.Glob))
+		err = cmp.Or(err, n.CheckPolicy(p.Glob, "retention", "set its limits to 0 first, and afterwards set them"))
+	}
+	for _, r := range e.TierPatterns() {
+		err = cmp.Or(err, n.CheckPolicy(r.Glob, "tiering", "turn that off first, and afterwards turn it on"))
 	}
 	return err
 }

@@ -11,9 +11,6 @@ import (
 // ErrManifestChanged says that another change of the manifest came first.
 var ErrManifestChanged = engine.ErrManifestChanged
 
-// A manifest's change fits a frame however small requests must be.
-const _ uint = BatchBytes - batchOverheadMax - engine.ManifestBytesMax
-
 // SetTierRule has a topic, or all that match a glob, tiered with these settings. nil turns that off, which works on a
 // full disk too. If nothing changes, nothing is written. The caller checks the token's rights.
 func (c *Call) SetTierRule(topicOrGlob string, s *engine.TierSettings) error {

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"cmp"
+
 	"ayder/aof"
 	"ayder/engine"
 	"ayder/raftlog"
@@ -30,8 +32,9 @@ func (c *Call) ConfigureTopic(
 			return command{}, &Wait{batch: b}
 		}
 		u, err := change(&to)
+		u.Scope, u.Topic = engine.OneTopic, []byte(name)
 		if err == nil {
-			err = c.broker.mayConfigure(t.Spec(), to)
+			err = cmp.Or(c.broker.mayConfigure(t.Spec(), to), topicError(topics.CheckTiered(t, &u), name))
 		}
 		if err == nil && trial && to.Compaction.On && !t.Compacted() {
 			return command{}, topicError(topics.TryCompaction(t), name)
@@ -49,7 +52,6 @@ func (c *Call) ConfigureTopic(
 		if to.Configs != t.Configs() {
 			topics.SetConfigs(open.batch, t.ID(), to.Configs)
 		}
-		u.Scope, u.Topic = engine.OneTopic, []byte(name)
 		if u.SetTTL || u.SetMaxBytes {
 			err = topics.SetRetention(open.batch, &u)
 		}

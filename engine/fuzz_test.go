@@ -24,6 +24,7 @@ func FuzzRestore(f *testing.F) {
 	f.Add(sampleSchemas(f).checkpoint())
 	f.Add(samplePipelines(f, 2).checkpoint())
 	f.Add(sampleJournals(f, 2).checkpoint())
+	f.Add(sampleTiers(f, 2).checkpoint())
 	f.Add(sampleQueues(f).checkpoint())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if len(b) > 16<<10 { // each topic is worth up to 128 KiB of partitions
@@ -132,6 +133,7 @@ func FuzzApplyReplay(f *testing.F) {
 	f.Add(fuzzSeed(sampleSchemas(f)))
 	f.Add(fuzzSeed(samplePipelines(f, 1)))
 	f.Add(fuzzSeed(sampleJournals(f, 1)))
+	f.Add(fuzzSeed(sampleTiers(f, 1)))
 	f.Add(fuzzSeed(sampleQueues(f)))
 	f.Add(append([]byte{8, 0}, bytes.Repeat([]byte{0xff}, 8)...))
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -93,6 +93,9 @@ func TestSchemasAndPipelinesOfVersion2(t *testing.T) {
 // Pipelines of version 2, section types 44 and 45, and extension 45.
 func TestJournalsOfVersion2(t *testing.T) { goldenLog(t, "journals", sampleJournals(t, 1)) }
 
+// Section types 46 and 47, a manifest's entries, and extension 46.
+func TestTiersOfVersion2(t *testing.T) { goldenLog(t, "tiers", sampleTiers(t, 1)) }
+
 // Kinds 6 and 7 of section type 10, and extension 2 with patterns and its last byte.
 func TestPatternsOfVersion2(t *testing.T) {
 	w := newWorld(t, Config{})

@@ -334,6 +334,16 @@ var kindCases = map[*stateKind]kindCase{
 		show: func(e *Engine) any { return []any{e.PatternPolicies(), e.Retention(e.TopicByID(1), 0)} },
 		live: bothMessages,
 	},
+	&tierKind: {
+		steps: []func(*world){
+			tierPattern("o*", &TierSettings{UploadMs: 5}), tierTopic("t", &TierSettings{}), tierTopic("out", nil),
+			beginUpload(1, 1), finishUpload(1), beginUpload(1, 2), finishUpload(1),
+			changeHead(1, func(m *Manifest) { m.First = 1 }),
+		},
+		show: func(e *Engine) any { return []any{e.TierRules(), slices.Collect(e.Manifests())} },
+		live: bothMessages + " 1073741825/0@1",
+		cut:  []string{lostMessages, "the entries of tiered files 1 to 1 of topic t; the files stay in the store"},
+	},
 	&unfinishedKind: {
 		steps: []func(*world){
 			func(w *world) { w.catalogue().SetRetention(w.open[CatalogueShard], new(onlyUnfinished("t", true))) },

@@ -290,7 +290,7 @@ func (c kindCase) testLiveness(t *testing.T) {
 }
 
 // ofFeature reports whether a stream has other records than messages.
-func ofFeature(s record.Stream) bool { return IsInternal(s) || IsJournal(s) }
+func ofFeature(s record.Stream) bool { return IsInternal(s) || hasCountedRecords(s) }
 
 // heldEnds is what an open log would say of a stream.
 func (v *Salvager) heldEnds(s record.Stream) Range {

@@ -125,10 +125,10 @@ func (c *Catalogue) SetRetention(b *record.Batch, u *RetentionUpdate) error {
 		if err := t.withOnlyUnfinished(u.OnlyUnfinished).spec.checkUnfinished(t.MayHaveHoles()); err != nil {
 			return err
 		}
+		if err := c.CheckTiered(t, u); err != nil {
+			return err
+		}
 		if u.turnsUnfinishedOn() {
-			if c.engine.isTieredByName(t) {
-				return fmt.Errorf(`topic %q is tiered, and one with "retain":"unfinished" %w`, t.Name(), ErrUntierable)
-			}
 			c.pending.countUnfinished(t.id, 1)
 		}
 		at = record.Stream{Topic: t.id, Partition: u.Partition}

@@ -136,6 +136,14 @@ func (e *Engine) isTieredByName(t *Topic) bool {
 	return (t.tier != nil && !t.tier.Off) || e.tiers.pending.on == t.id
 }
 
+// CheckTiered returns ErrUntierable if the update would make a topic with a rule of its own untierable.
+func (c *Catalogue) CheckTiered(t *Topic, u *RetentionUpdate) error {
+	if u.turnsUnfinishedOn() && c.engine.isTieredByName(t) {
+		return fmt.Errorf(`topic %q is tiered, and one with "retain":"unfinished" %w`, t.Name(), ErrUntierable)
+	}
+	return nil
+}
+
 // whyTierForbidsCompaction returns "" if it does not. The files would keep what compaction promises to remove.
 func (e *Engine) whyTierForbidsCompaction(t *Topic) string {
 	switch coming := e.tiers.pending.head; {

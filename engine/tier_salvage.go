@@ -64,20 +64,18 @@ func (v *Salvager) giveUpTierFiles() {
 	}
 	for old := range v.Manifests() {
 		m, s := *old, ManifestStream(old.Topic)
-		m.Next = max(m.Next, v.tierFiles[m.Topic])
-		for _, r := range v.tierFilesExcept(&m, v.held[s].ranges) {
+		for _, r := range v.tierFilesExcept(old, v.held[s].ranges) {
 			v.reportLoss("the entries of tiered files %d to %d of topic %s; the files stay in the store",
 				r.First, r.Next-1, m.Name)
 			v.addGap(s, Gap(r))
 		}
-		if next := m.Next + v.unknownTierFiles(old, m.Next); next > m.Next {
-			v.addGap(s, Gap{m.Next, next})
-			m.Next = next
-		}
+		m.Next = max(m.Next, v.tierFiles[m.Topic])
+		m.Next += v.unknownTierFiles(old, m.Next)
 		if m.Next > old.Next {
+			v.addGap(s, Gap{old.Next, m.Next}) // even if they are held: the next entry goes on from the head's ends
 			m.Pending = nil
-			v.reportLoss("perhaps the last uploads of topic %s, which are made again; "+
-				"ayder topic tier --prune removes the duplicates", m.Name)
+			v.reportLoss("perhaps the last uploads of topic %s, which will be repeated; "+
+				"ayder topic tier --prune then removes the duplicates", m.Name)
 		}
 		v.fitManifest(&m)
 		v.setManifest(m.Topic, &m)

@@ -173,10 +173,10 @@ func (r *Router) keepsNames(t *Table) broker.NameCheck {
 		return check(kind, []byte(name))
 	}
 	// Such a policy would miss the other cluster's topics, and no request could reach it to change or remove it.
-	policy := func(glob string) error {
+	policy := func(glob, setting, undo string) error {
 		if t.CheckPattern(glob) != nil || t.Owner([]byte(glob)) != r.options.Self {
-			return fmt.Errorf("the routes give names of the pattern %q to another cluster, but it has retention here, "+
-				"in %s; set its limits to 0 first, and afterwards set them in each cluster", glob, r.options.Self)
+			return fmt.Errorf("the routes give names of the pattern %q to another cluster, but it has %s here, "+
+				"in %s; %s in each cluster", glob, setting, r.options.Self, undo)
 		}
 		return nil
 	}
