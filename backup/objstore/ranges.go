@@ -85,7 +85,7 @@ func (b *bucket) GetRange(ctx context.Context, name string, off, n int64) (data 
 	_, total, _ := strings.Cut(sent, "/")
 	size, err = strconv.ParseInt(total, 10, 64)
 	start, end := clampRange(off, n, size)
-	if err != nil || int64(len(got.body)) != end-start ||
+	if err != nil || size < 0 || int64(len(got.body)) != end-start ||
 		(size > 0 && sent != fmt.Sprintf("bytes %d-%d/%d", start, end-1, size)) {
 		return nil, 0, fmt.Errorf("%s answers %s of %s with %d bytes as %.60q",
 			b.endpoint, span, name, len(got.body), sent)

@@ -101,6 +101,8 @@ func keepsTheContract(t *testing.T, s Store) {
 	if !slices.Equal(names, []string{"2", "4"}) {
 		t.Error(names)
 	}
+	readsRanges(t, s)
+	walksNestedFolders(t, s)
 }
 
 func TestAWrongEndpointIsNamed(t *testing.T) {
