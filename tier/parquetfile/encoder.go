@@ -78,7 +78,8 @@ func (e *encoder) marshal(v any) []byte {
 
 func (e *encoder) add(partition uint32, offset, frameMs uint64, m *record.Record) {
 	e.rows.add(partition, offset, frameMs, m)
-	if e.openBytes += m.Size(); e.openBytes >= pageBytes {
+	e.openBytes += m.Size()
+	if e.openBytes >= pageBytes {
 		e.endPages()
 	}
 }
@@ -131,7 +132,8 @@ func (e *encoder) endPage(c *column, p *page, to *chunk) {
 // appendGroup moves the finished pages to the end of the file, as a row group.
 func (e *encoder) appendGroup(file []byte, rows int64, ordinal int) []byte {
 	g := &e.group
-	g.NumRows, g.FileOffset, g.Ordinal = rows, int64(len(file)), int16(min(ordinal, math.MaxInt16))
+	g.NumRows, g.FileOffset = rows, int64(len(file))
+	g.Ordinal = int16(min(ordinal, math.MaxInt16))
 	g.TotalByteSize, g.TotalCompressedSize = 0, int64(e.chunkBytes())
 	for i := range e.chunks {
 		c, meta := &e.chunks[i], &g.Columns[i].MetaData

@@ -73,6 +73,7 @@ type ShortTailError struct {
 	Need int64 // bytes, at most the size of the file
 }
 
+// Error says how many bytes are needed.
 func (e *ShortTailError) Error() string {
 	return fmt.Sprintf("the footer needs the last %d bytes of the file", e.Need)
 }

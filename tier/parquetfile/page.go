@@ -21,7 +21,7 @@ type page struct {
 }
 
 func (p *page) reset() {
-	p.repeats, p.defined, p.numbers, p.strings = p.repeats[:0], p.defined[:0], p.numbers[:0], p.strings[:0]
+	*p = page{p.repeats[:0], p.defined[:0], p.numbers[:0], p.strings[:0]}
 }
 
 // count is the number of values, nulls included.

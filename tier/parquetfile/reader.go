@@ -23,7 +23,8 @@ func Read(name string, file []byte, topic uint32, visit func(record.Section) err
 	}
 	for i, g := range f.Groups {
 		var sections []record.Section
-		if data := file[g.Start : g.Start+g.Size]; visit == nil {
+		data := file[g.Start : g.Start+g.Size]
+		if visit == nil {
 			err = f.verify(i, data)
 		} else {
 			sections, err = f.Sections(i, data, topic)

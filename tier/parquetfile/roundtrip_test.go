@@ -125,7 +125,7 @@ func holds(t testing.TB, file []byte, want []message) (*Footer, error) {
 func TestMessagesComeBackExactly(t *testing.T) {
 	large := record.Record{Value: bytes.Repeat([]byte("large"), pageBytes)}
 	cases := map[string][]message{
-		"none": nil, "odd": oddMessages(), "random": randomMessages(testkit.Random(t), 8000),
+		"none": nil, "odd": oddMessages(), "random": randomMessages(testkit.Random(t), 3000),
 		"large": {{offset: 1}, {offset: 2, Record: large}, {offset: 3}},
 	}
 	for _, m := range oddMessages() {

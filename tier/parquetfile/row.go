@@ -25,7 +25,8 @@ func (w *rowWriter) add(partition uint32, offset, frameMs uint64, m *record.Reco
 	headersFit := w.addHeaders(m.Headers)
 	p[colStoredAt].addNumber(int64(min(frameMs, timeMaxMs)))
 	p[colIdem].addBytes(m.Idem, m.HasIdem)
-	if at := &p[colDeliverAt]; m.DeliverAtMs == 0 {
+	at := &p[colDeliverAt]
+	if m.DeliverAtMs == 0 {
 		at.addNull()
 	} else {
 		at.defined = append(at.defined, 1)
@@ -105,7 +106,9 @@ func (r *rowReader) read(m *record.Record) (frameMs uint64, ok bool) {
 		m.DeliverAtMs = c[colDeliverAt].number()
 	}
 	flags := uint8(c[colFlags].number())
-	m.IsDelay, m.Letter, m.IsCall = flags&record.FlagSpan != 0, flags&record.FlagLetter != 0, flags&record.FlagCall != 0
+	m.IsDelay = flags&record.FlagSpan != 0
+	m.Letter = flags&record.FlagLetter != 0
+	m.IsCall = flags&record.FlagCall != 0
 	exact, present := c[colExact].bytes()
 	if !present {
 		return frameMs, true
@@ -124,7 +127,8 @@ func (r *rowReader) readHeaders() []byte {
 	r.headers = r.headers[:0]
 	for more := true; more; more = names.repeated() {
 		name, present := names.bytes()
-		if value, _ := values.bytes(); present {
+		value, _ := values.bytes()
+		if present {
 			r.headers = record.AppendHeader(r.headers, name, value)
 		}
 	}

@@ -84,7 +84,8 @@ func (w *Writer) endGroup() {
 	w.grow(w.encoder.chunkBytes())
 	start := len(w.file)
 	w.file = w.encoder.appendGroup(w.file, int64(g.Next-g.First), len(w.groups))
-	g.Start, g.Size, g.checksum = int64(start), int64(len(w.file)-start), checksum(w.file[start:])
+	g.Start, g.Size = int64(start), int64(len(w.file)-start)
+	g.checksum = checksum(w.file[start:])
 	w.groups = append(w.groups, *g)
 	*g = Group{}
 }
