@@ -80,6 +80,9 @@ func (c *Call) PutManifest(
 	return head, nil
 }
 
+// RequireTiers tells beforehand whether a rule would be refused because of an older node.
+func (c *Call) RequireTiers() error { return c.broker.options.require(raftlog.FeatureTiers) }
+
 // tierOpener is batcher.opener for commands that older nodes do not know.
 func (l *Loop) tierOpener(refuseAt aof.Shortage) engine.Opener {
 	return func(size int) (*record.Batch, error) {

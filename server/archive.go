@@ -125,8 +125,8 @@ func (st *store) displaced() bool {
 	return st.o.Config.Backup.RestoreIfEmpty && st.archive.Stats.Stopped()
 }
 
-// backupFiles is the file system for a backup in a directory. Only on the log's own disk does it share the log's
-// budget: another may be slow, or hang, without harm to commits.
+// backupFiles is the file system for a backup or a tier store in a directory. Only on the log's own disk does it share
+// the log's budget: another may be slow, or hang, without harm to commits.
 func (st *store) backupFiles(own aof.FS, dir string) aof.FS {
 	if own == st.o.FS && (own != aof.OS() || sameDevice(dir, st.o.Config.DataDir)) {
 		return st.log.Background(slow.Backup)

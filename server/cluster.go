@@ -15,7 +15,6 @@ import (
 	"ayder/netpoll"
 	"ayder/raftlog"
 	"ayder/server/config"
-	"ayder/server/internal/maintenance"
 )
 
 // A cluster node has the same engine and log, with Raft between the loops and the log. It starts the log, then raft,
@@ -69,7 +68,7 @@ func (cl *cluster) start(st *store, b *broker.Broker, backend string) error {
 		KeyBytes:      uint64(st.engine.Config().IdemBytesMax),
 		OnKeyBytes:    func(bytes uint64) { st.engine.LimitIdempotencyKeyBytes(int64(bytes)) },
 		CheckpointAt:  st.Checkpoint,
-		RunLeaderTask: maintenance.LeaderTasks(b), Cleared: st.maintenance.Cleared,
+		RunLeaderTask: st.maintenance.LeaderTasks(b), Cleared: st.maintenance.Cleared,
 		OfferFailed: st.maintenance.OfferFailed, IssuerKeys: cl.issuerKeys,
 		ExtraTimeout: cl.o.RaftExtraTimeout, ClockSkew: cl.o.ClockSkew,
 	})

@@ -248,6 +248,9 @@ func (s *Server) warnOfMemory() {
 	if to := c.Backup.To; to != "" && !objstore.IsBucket(to) {
 		go h.warnOfMemory(s.o.Logger, to, "--backup-to", "the backup") // One that hangs must not hold up the start.
 	}
+	if to := c.Tier.To; to != "" && !objstore.IsBucket(to) {
+		go h.warnOfMemory(s.o.Logger, to, "--tier-to", "the files of tiered topics")
+	}
 }
 
 func (h *host) warnOfMemory(logger *slog.Logger, dir, flag, loss string) {

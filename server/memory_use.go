@@ -76,6 +76,10 @@ var memoryKinds = []memoryKind{
 		bytes: func(s *Server) int64 { return s.store.archiveMemory() }, local: true,
 	},
 	{
+		label: "tiering", noun: "the upload of tiered topics", advice: "tier fewer topics",
+		bytes: func(s *Server) int64 { return s.store.tiers.MemoryBytes() }, local: true,
+	},
+	{
 		label: "batches", noun: "decompressed batches", advice: "have producers send smaller batches",
 		bytes: func(s *Server) int64 { return int64(s.store.log.Expanded().Bytes) }, local: true,
 	},

@@ -26,6 +26,7 @@ import (
 	"ayder/push"
 	"ayder/raftlog"
 	"ayder/server/config"
+	"ayder/tier"
 )
 
 // Options are a node's settings, and all that it takes from the process around it.
@@ -56,7 +57,9 @@ type Options struct {
 	Peers          Network
 	RetentionPause time.Duration  // between checks of the retention policies
 	BackupStore    objstore.Store // in place of the one that the settings name
-	SessionBytes   int            // in place of the budget's share
+	TierStore      objstore.Store // likewise
+	TierFileBytes  int            // in place of the budget's share
+	SessionBytes   int            // likewise
 	PipelineBytes  int64          // likewise
 	// Simulated keeps the server from reading its process and its machine: /proc and /sys, the limit of open files, and
 	// the statistics of Go's runtime. They would differ between two runs with one seed.
@@ -184,6 +187,7 @@ func (s *Server) brokerOptions() broker.Options {
 	}
 	o.Runners = map[string]broker.RunFunc{
 		broker.ScheduleKind: broker.RunSchedule, push.Kind: s.secrets.push.Run, link.Kind: s.secrets.links.Run,
+		tier.Kind: st.tiers.Run,
 	}
 	o.Needs = s.secrets.links.Needs
 	if router := s.secrets.router; router != nil {

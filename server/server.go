@@ -69,6 +69,9 @@ func Open(o Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := openTierStore(&s.o); err != nil {
+		return nil, err
+	}
 	if err := s.prepareLoops(); err != nil {
 		return nil, err
 	}

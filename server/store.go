@@ -24,6 +24,7 @@ import (
 	"ayder/raftlog"
 	"ayder/server/config"
 	"ayder/server/internal/maintenance"
+	"ayder/tier"
 )
 
 // store is the engine and its log, with the checkpoints that connect them. They are opened together, because the log's
@@ -36,6 +37,7 @@ type store struct {
 	cluster     *cluster // nil on a single node
 	checkpoints checkpoints
 	maintenance *maintenance.Maintainer
+	tiers       *tier.Service
 	clockAlarm  clock.Alarm // of watchClock
 	incomplete  bool        // messages were missing at the start, and no placeholder stands for them
 	installed   uint64      // the index up to which this start has installed the leader's files, or 0
@@ -74,6 +76,7 @@ func openOnce(o *Options, slowLog *slow.Log) (*store, error) {
 	logger := o.Logger
 	st := &store{o: o, slow: slowLog, clockAlarm: clock.NewAlarm(), pools: make([]*aof.PoolSubmitter, c.Shards)}
 	st.lifetime, st.end = context.WithCancel(context.Background())
+	st.tiers = st.newTiers()
 	st.engine = engine.New(engine.Config{
 		Shards: c.Shards, IdemWindowMs: uint64(c.IdempotencyWindow.Milliseconds()), IdemKeysMax: c.IdempotencyKeys,
 		RocketBytesMax: c.RocketBytes, Memory: &blockPool{memory: c.Budget()}, MemoryFull: st.memoryFull,
@@ -174,7 +177,8 @@ func (st *store) checkReach() error {
 func (st *store) maintenanceOptions() maintenance.Options {
 	c := &st.o.Config
 	o := maintenance.Options{
-		Log: st.log, Engine: st.engine, Node: st, FS: st.o.FS, Dir: c.DataDir, ReplaceFile: st.replaceFile,
+		Log: st.log, Engine: st.engine, Node: st, Tiers: st.tiers,
+		FS: st.o.FS, Dir: c.DataDir, ReplaceFile: st.replaceFile,
 		SegmentBytes: c.SegmentBytes, Memory: c.Budget(), CompressAfter: st.compressAfter,
 		Clock: st.o.Clock, Logger: st.o.Logger,
 	}
@@ -249,6 +253,7 @@ func (st *store) window() *congestion.Window {
 func (st *store) wrote(tookNs int64, _ int) {
 	st.slow.Wrote(tookNs)
 	st.maintenance.Wake()
+	st.tiers.Wake()
 	st.clockAlarm.Ring()
 }
 

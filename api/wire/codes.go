@@ -37,7 +37,7 @@ var statuses = map[int][]*problem.Error{
 	503: {
 		problem.Overloaded, problem.Starting, problem.NoLeader, problem.NodeRemoved,
 		problem.LeadershipLost, problem.ChangeFailed, problem.NotUpgraded, problem.EraseUnfinished,
-		problem.RoutesDiffer, problem.ClusterUnreachable, problem.OutOfOrder,
+		problem.RoutesDiffer, problem.ClusterUnreachable, problem.OutOfOrder, problem.TierUnavailable,
 	},
 	504: {problem.CommitTimeout},
 	507: {problem.DiskFull, problem.MemoryFull},

@@ -98,6 +98,7 @@ var (
 	OutOfOrder = define("out_of_order",
 		"The call in after is not stored, so this batch is not stored either; send it again once that call is")
 	EraseUnfinished = define("erase_unfinished", "Deleted data may still be in this node's files; try again")
+	TierUnavailable = define("tier_unavailable", "The tier store cannot be reached, or refuses the request")
 	ChangeFailed    = define("change_failed", "The cluster could not be changed; try again")
 	CommitTimeout   = define("commit_timeout", "The commit did not finish in time; it may still take effect")
 	DiskFull        = define("disk_full", "The disk is full; writes resume when data is deleted or space is added")

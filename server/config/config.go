@@ -46,6 +46,7 @@ type Config struct {
 	CommitTimeout   time.Duration // longest wait for a commit before 504, and for space in a batch before 503
 
 	Backup Backup
+	Tier   Tier
 
 	// Topics.
 

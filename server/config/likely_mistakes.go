@@ -1,7 +1,6 @@
 package config
 
 import (
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -48,12 +47,7 @@ func (c *Config) warnOfTime(s *setting, source, text string) {
 
 // warnOfBackupLocation notices a backup that would be lost with what it backs up.
 func (c *Config) warnOfBackupLocation() {
-	if c.Backup.To == "" || objstore.IsBucket(c.Backup.To) {
-		return
-	}
-	data, _ := filepath.Abs(c.DataDir)
-	to, _ := filepath.Abs(c.Backup.To)
-	if within, err := filepath.Rel(data, to); err == nil && filepath.IsLocal(within) {
+	if c.Backup.To != "" && isWithin(c.Backup.To, c.DataDir) {
 		c.note("backup-to is within data-dir, and would be lost with it; choose a directory on another disk")
 	}
 }
@@ -74,15 +68,20 @@ func (c *Config) idleWarnings() (warnings []string) {
 	if b.InstanceRole { // a switch that is given as off says what happens
 		bucket = append(bucket, "backup-instance-role")
 	}
+	own := []string{"backup-every", "backup-keep", "backup-reread", "backup-key-file"}
 	switch {
-	case b.To == "":
-		needs(false, "backup-to", append(bucket, "backup-every", "backup-keep", "backup-reread", "backup-key-file")...)
-	case !objstore.IsBucket(b.To):
-		needs(false, "s3:// in backup-to", bucket...)
-	default:
+	case objstore.IsBucket(b.To) || objstore.IsBucket(c.Tier.To):
 		needs(b.CredentialsFile != "", "backup-credentials-file", "backup-profile")
 		needs(b.InstanceRole, "backup-instance-role", "backup-web-identity-token-file", "backup-sts-endpoint")
+	case c.Tier.To != "":
+		needs(false, "s3:// in backup-to or tier-to", bucket...)
+	case b.To != "":
+		needs(false, "s3:// in backup-to", bucket...)
+	default:
+		own = append(bucket, own...)
 	}
+	needs(b.To != "", "backup-to", own...)
+	needs(c.Tier.To != "", "tier-to", "tier-keep-deleted")
 	needs(!c.PushPublic || c.SigningKeyFile != "", "signing-key-file", "push-public")
 	kafka := c.Kafka.Listen != "" || c.KafkaTLS.Listen != "" || c.KafkaInternal.Listen != ""
 	needs(kafka, "kafka-listen", "kafka-rack", "kafka-join-delay")

@@ -63,6 +63,7 @@ func (c *Config) ResolveWith(files textfile.Files) error {
 		c.checkOrigins(),
 		c.checkSizes(),
 		c.checkBackup(),
+		c.checkTier(),
 		c.checkGroupRetention(),
 		c.checkRoutes(),
 		c.checkAtomicCommits(),

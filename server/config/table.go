@@ -46,6 +46,7 @@ func table(c *Config) []group {
 		{"Access", access(c)},
 		{"Storage", storage(c)},
 		{"Backup", backup(&c.Backup)},
+		{"Tiering", tiering(&c.Tier)},
 		{"Topics", topics(c)},
 		{clusterTitle, cluster(c)},
 		{"Limits", limits(c)},

@@ -22,6 +22,7 @@ type Cluster struct {
 	net      *simnet.Network
 	leaders  *leaderWatch
 	machines map[*cluster.Node]*Server
+	tier     tierSite
 
 	shortTimeouts bool
 }
@@ -71,6 +72,7 @@ func (c *Cluster) launch(n *cluster.Node) (cluster.Server, error) {
 func (c *Cluster) Machine(n *cluster.Node) *Server {
 	if c.machines[n] == nil {
 		c.machines[n] = newServer(c.TB, c.clock, c.net, c.leaders)
+		c.machines[n].tier = &c.tier
 	}
 	return c.machines[n]
 }

@@ -57,7 +57,8 @@ type Server struct {
 	clock      *machineClock
 	backupDisk atomic.Pointer[aoftest.MemFS]
 	ownStore   atomic.Pointer[func() objstore.Store] // see SetBackupStore
-	net        *simnet.Network                       // nil unless it is part of a cluster
+	tier       *tierSite
+	net        *simnet.Network // nil unless it is part of a cluster
 	leaders    *leaderWatch
 	member     member // what leaders is told of the next node
 	raftAddr   string
@@ -122,7 +123,7 @@ func newServer(tb testing.TB, clock *testClock, network *simnet.Network, h *lead
 	random := testkit.Random(tb)
 	s := &Server{
 		tb: tb, random: random, clock: &machineClock{testClock: clock}, net: network, leaders: h,
-		disk: aoftest.NewMemFS(random.Uint64()),
+		disk: aoftest.NewMemFS(random.Uint64()), tier: &tierSite{},
 	}
 	s.SetBackupDisk(newBackupDisk(random.Uint64()))
 	tb.Cleanup(func() {
@@ -141,6 +142,7 @@ func newServer(tb testing.TB, clock *testClock, network *simnet.Network, h *lead
 		s.node, s.disk = nil, aoftest.NewMemFS(0)
 		s.SetBackupDisk(s.disk)
 		s.ownStore.Store(nil)
+		s.tier.forget()
 		s.log.Reset()
 	})
 	return s
@@ -202,6 +204,9 @@ func (s *Server) launch() error {
 			return server.SettingsError{Err: err}
 		}
 		o.BackupStore = nodeStore{store, n}
+	}
+	if o.TierStore, o.TierFileBytes, err = s.tierOptions(&c, n); err != nil {
+		return server.SettingsError{Err: err}
 	}
 	if !s.ShortTimeouts {
 		o.RaftExtraTimeout = func(leader string) time.Duration { return s.leaders.extraTimeout(n, leader) }

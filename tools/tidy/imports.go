@@ -27,19 +27,19 @@ var arrows = map[string][]string{
 	// Puts a node together.
 	"server": {
 		"server/config", "server/internal/...", "api", "api/plain", "api/proxy", "api/routing", "kafka", "push", "link",
-		"link/edges",
+		"link/edges", "tier",
 		"backup", "backup/archive", "broker", "broker/problem", "engine", "netpoll", "httpparse", "aof", "aof/repair",
 		"backup/objstore", "raftlog", "internal/...",
 	},
 	// Decides when the log's sealed segments are rewritten, removed or verified.
 	"server/internal/maintenance": {
 		"server/internal/compact", "broker", "broker/problem", "engine", "aof", "raftlog", "internal/budget",
-		"internal/slow", "internal/clock", "internal/metrics", "internal/record",
+		"internal/slow", "internal/clock", "internal/metrics", "internal/record", "tier",
 	},
 	"server/internal/compact": {"aof", "internal/record"},
 	"server/servertest": {
 		"server", "server/config", "broker", "aof", "aof/aoftest", "internal/clock", "internal/uring",
-		"backup/archive", "backup/objstore", "test/testkit/...",
+		"backup/archive", "backup/objstore", "tier", "test/testkit/...",
 	},
 	// Reads each limit and default from the package that enforces it.
 	"server/config": {"api", "backup/objstore", "engine", "raftlog", "aof", "netpoll", "httpparse", "internal/..."},
@@ -105,6 +105,11 @@ var arrows = map[string][]string{
 	"link": {
 		"api/wire", "broker/...", "engine", "netpoll", "internal/budget", "internal/clock", "internal/record",
 		"internal/remote",
+	},
+	// Uploads topics to a bucket or a directory.
+	"tier": {
+		"tier/parquetfile", "backup/objstore", "broker/...", "engine", "internal/budget", "internal/clock",
+		"internal/record",
 	},
 	// The files of a tiered topic; knows no store.
 	"tier/parquetfile": {"internal/record"},

@@ -23,6 +23,7 @@ import (
 //  2. If the newest frames hold something dead, their segment is sealed, and the leader pads the log beyond it.
 //  3. Both checkpoints are made anew.
 //  4. Every segment that holds something dead is removed or rewritten.
+//  5. This node waits until the leader has done the same with the files of tiered topics, which it began in step 1.
 //
 // Each step leaves a sound log and skips what is done already, so after a crash or an error it is just called again.
 
@@ -97,7 +98,23 @@ func (e *eraser) run() error {
 	}
 	e.reportSegments(left)
 	e.reportRetained(retained)
+	if err := e.eraseTiers(); err != nil {
+		return err
+	}
 	return e.reportFiles()
+}
+
+// eraseTiers is step 5. It asks the leader again if there is work left, because more may have been deleted since step 1.
+func (e *eraser) eraseTiers() error {
+	left, err := e.m.Tiers.Erase(e.m.lifetime, e.m.broker, func() error { return e.askLeader(raftlog.Purge) })
+	for i, u := range left {
+		if i == eraseKeptMax {
+			e.reportKept("topic", "", "the files of more tiered topics may hold deleted messages")
+			break
+		}
+		e.reportKept("topic", u.Topic, u.Reason)
+	}
+	return err
 }
 
 // eraseLog takes steps 2 to 4 for the log up to an index, and again if that may help.
@@ -150,9 +167,10 @@ func (e *eraser) checkpoint() error {
 }
 
 // LeaderTasks returns raftlog.Options.RunLeaderTask: what the leader does for a node that erases.
-func LeaderTasks(b Broker) func(raftlog.LeaderTask) (uint64, error) {
+func (m *Maintainer) LeaderTasks(b Broker) func(raftlog.LeaderTask) (uint64, error) {
 	return func(task raftlog.LeaderTask) (uint64, error) {
 		if task == raftlog.Purge {
+			defer m.Tiers.BeginErasing()
 			return b.Purge()
 		}
 		return b.WriteNoop()
@@ -163,7 +181,7 @@ func LeaderTasks(b Broker) func(raftlog.LeaderTask) (uint64, error) {
 func (e *eraser) askLeader(task raftlog.LeaderTask) (err error) {
 	cl := e.m.Cluster
 	if cl == nil {
-		_, err = LeaderTasks(e.m.broker)(task)
+		_, err = e.m.LeaderTasks(e.m.broker)(task)
 		return err
 	}
 	var index uint64

@@ -14,6 +14,7 @@ import (
 	"ayder/internal/clock"
 	"ayder/internal/metrics"
 	"ayder/raftlog"
+	"ayder/tier"
 )
 
 // Options are all that maintenance needs of a node before it starts.
@@ -22,6 +23,7 @@ type Options struct {
 	Engine  *engine.Engine // only what any goroutine may read
 	Node    Node
 	Cluster Cluster // nil on a single node; not called before Start
+	Tiers   *tier.Service
 
 	FS          aof.FS
 	Dir         string                               // of the log
@@ -68,6 +70,7 @@ type Cluster interface {
 
 // Broker is the part of broker.Broker that maintenance calls, from several goroutines at once. It needs the loops.
 type Broker interface {
+	tier.Log
 	clock.Ages
 	LiveSnapshots(done func([]engine.LiveSnapshot))
 	Retained() (broker.Retained, error)

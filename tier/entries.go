@@ -1,0 +1,77 @@
+package tier
+
+import (
+	"fmt"
+
+	"ayder/broker"
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+// entries reads the entries that a manifest keeps, on any node. An entry's offset in the manifest's stream is the number
+// of its file. A repair may have taken any of them out.
+type entries struct {
+	call     *broker.Call
+	manifest *engine.Manifest
+}
+
+// each visits the entries from number first up to next in order, until visit returns false. It returns the number of
+// the entry for which it did, or next.
+func (es entries) each(first, next uint64, visit func(*engine.TierFile) (bool, error)) (uint64, error) {
+	var visitErr error
+	stream := engine.ManifestStream(es.manifest.Topic)
+	stop, err := new(chunk).scan(es.call, stream, first, next, func(_, _ uint64, m *record.Record) (more bool, _ error) {
+		f, err := engine.ReadTierFile(m)
+		if err != nil {
+			return false, err
+		}
+		more, visitErr = visit(f)
+		return more && visitErr == nil, nil
+	})
+	if err != nil {
+		return stop, fmt.Errorf("the list of files: %w", err)
+	}
+	return stop, visitErr
+}
+
+// firstIn returns the first entry from number first up to next, or nil.
+func (es entries) firstIn(first, next uint64) (found *engine.TierFile, err error) {
+	stream := engine.ManifestStream(es.manifest.Topic)
+	if first = es.call.Engine.SkipGaps(stream, first); first >= next {
+		return nil, nil
+	}
+	_, err = es.each(first, first+1, func(f *engine.TierFile) (bool, error) {
+		found = f
+		return false, nil
+	})
+	return found, err
+}
+
+// search returns the first entry that is reached, or nil. All entries after one that is reached must be so too, which
+// holds for a comparison with a part's First or End.
+func (es entries) search(reached func(*engine.TierFile) bool) (found *engine.TierFile, _ error) {
+	for low, high := es.manifest.First, es.manifest.Next; low < high; {
+		middle := low + (high-low)/2
+		switch f, err := es.firstIn(middle, high); {
+		case err != nil:
+			return nil, err
+		case f == nil:
+			high = middle
+		case reached(f):
+			found, high = f, middle
+		default:
+			low = f.Number + 1
+		}
+	}
+	return found, nil
+}
+
+// find returns the entry of the file that an offset of a partition was put into, or nil. There is none for an offset
+// that was skipped, or whose entry is lost.
+func (es entries) find(partition int, offset uint64) (*engine.TierFile, error) {
+	f, err := es.search(func(f *engine.TierFile) bool { return at(f.Parts, partition).End.Offset > offset })
+	if f == nil || f.Parts[partition].First > offset {
+		return nil, err
+	}
+	return f, nil
+}

@@ -1,0 +1,165 @@
+package tier
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"ayder/engine"
+	"ayder/internal/backoff"
+)
+
+// Erasing is a removal that does not wait for a note to age, and that also rewrites the files of which a part is
+// deleted. The leader's runner does it, and logs the floors that it has reached. So any node can see when it is done.
+
+const (
+	erasePatience     = 10 * time.Second // for which Erase waits while it sees no progress
+	erasePollInterval = 20 * time.Millisecond
+)
+
+// erasure is what a removal does for Erase.
+type erasure struct {
+	floors floors // not only as far as they are uploaded, so that they can be compared with any node's
+	number uint64 // of term.erasures
+}
+
+// Unerased is a topic whose files may still hold deleted messages.
+type Unerased struct{ Topic, Reason string }
+
+// BeginErasing has the runner erase what is deleted now. It does not block, and does nothing unless this node leads.
+func (s *Service) BeginErasing() {
+	if tm := s.term.Load(); tm != nil {
+		tm.erasures.Add(1)
+		tm.work.Ring()
+	}
+}
+
+// Erase removes from the store what this node knows to be deleted, and returns what it could not. begin must make the
+// leader call BeginErasing. It blocks, on any node.
+func (s *Service) Erase(ctx context.Context, b Log, begin func() error) ([]Unerased, error) {
+	goals := erasureGoals(b.Engine())
+	if len(goals) == 0 {
+		return nil, nil
+	}
+	if err := begin(); err != nil {
+		return nil, err
+	}
+	steps, progress := s.stats.erasing.Load(), time.Now()
+	for {
+		before := len(goals)
+		goals = slices.DeleteFunc(goals, func(g erasureGoal) bool { return g.reached(b.Engine()) })
+		if now := s.stats.erasing.Load(); len(goals) < before || now != steps {
+			steps, progress = now, time.Now()
+		}
+		hopeful := slices.ContainsFunc(goals, func(g erasureGoal) bool { return s.erasureObstacle(b, g) == "" })
+		if !hopeful || time.Since(progress) >= erasePatience {
+			return s.unerased(b, goals), nil
+		}
+		if !backoff.Sleep(ctx, erasePollInterval) {
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// erasureGoal is what Erase waits for in one topic.
+type erasureGoal struct {
+	manifest *engine.Manifest
+	floors   floors // nil: the topic is deleted
+}
+
+func erasureGoals(e *engine.Engine) (goals []erasureGoal) {
+	for m := range e.Manifests() {
+		if g := erasureGoalOf(e, m); !g.reached(e) {
+			goals = append(goals, g)
+		}
+	}
+	return goals
+}
+
+func erasureGoalOf(e *engine.Engine, m *engine.Manifest) erasureGoal {
+	g := erasureGoal{m, neededFloors(e, m)}
+	if e.TopicByID(m.Topic) == nil {
+		g.floors = nil
+	}
+	return g
+}
+
+func (g erasureGoal) reached(e *engine.Engine) bool {
+	m := e.Manifest(g.manifest.Topic)
+	return m == nil || (g.floors != nil && !g.floors.exceed(m.Erased))
+}
+
+// erasureObstacle says why waiting for a goal is pointless, as far as this node knows.
+func (s *Service) erasureObstacle(b Log, g erasureGoal) string {
+	m, tm := b.Engine().Manifest(g.manifest.Topic), s.term.Load()
+	switch {
+	case m == nil:
+		return ""
+	case forked(b, m):
+		return reasonForked
+	case tm == nil:
+		return ""
+	case !s.HasStore():
+		return reasonNoStore
+	}
+	switch known := tm.factsOf(m); {
+	case known.erasureTried != tm.erasures.Load():
+		return ""
+	case known.failure != "":
+		return known.failure
+	case known.folder.elsewhere:
+		return reasonElsewhere
+	case known.erasures == known.erasureTried && !known.folder.holdsOnlyKnown():
+		return "its folder has files that the server does not know: delete them with ayder topic tier --prune"
+	}
+	return ""
+}
+
+func (s *Service) unerased(b Log, goals []erasureGoal) (all []Unerased) {
+	for _, g := range goals {
+		why := s.erasureObstacle(b, g)
+		if why == "" {
+			why = "the leader has not finished with them: see ayder topic tier, and erase again"
+		}
+		all = append(all, Unerased{g.manifest.Name, "its files in the tier store may hold deleted messages; " + why})
+	}
+	return all
+}
+
+// beginErasure gives the sweep its work, if erasing was asked for. It lists first, to find the files that have no entry.
+func (r *runner) beginErasure(t *topic, m *engine.Manifest) error {
+	asked := r.term.erasures.Load()
+	if t.known().erasures == asked || (t.removal != nil && t.removal.erasure != nil) || m.Pending != nil {
+		return nil
+	}
+	goal := erasureGoalOf(r.engine, m)
+	e := &erasure{floors: goal.floors, number: asked}
+	if goal.reached(r.engine) {
+		e.end(t)
+		return nil
+	}
+	t.listed = false
+	if err := r.prepareFolder(t, m); err != nil {
+		return err
+	}
+	rm, err := r.newRemoval(m, neededFloors(r.engine, m).uploaded(m))
+	if err == nil {
+		rm.erasure, t.removal = e, rm
+	}
+	return err
+}
+
+func (e *erasure) end(t *topic) { t.learn(func(f *facts) { f.erasures = e.number }) }
+
+// rewrite replaces a file by one that has only the messages that are still needed.
+func (r *runner) rewrite(t *topic, m *engine.Manifest, f *engine.TierFile) error {
+	data, _, err := r.encodeAgain(m, f)
+	if err != nil {
+		return err
+	}
+	if err := r.put(m, f.Name, data, false); err != nil {
+		return err
+	}
+	t.trust(f, uint64(len(data)))
+	return nil
+}

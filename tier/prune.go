@@ -1,0 +1,100 @@
+package tier
+
+import (
+	"time"
+
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/engine"
+)
+
+// pruneWaitMax is how long a call waits for the runner, which may be busy with a store that does not answer.
+const pruneWaitMax = 20 * time.Second
+
+// pruning is a call of Prune for one topic. Its results are set before done is closed.
+type pruning struct {
+	topic uint32
+	done  chan struct{}
+	files []string
+	err   error
+}
+
+// Prune deletes the files in the folders of topics that look like the server's own and have no entry, such as those of
+// a history that a restore has undone. It returns their names in the store, also after an error.
+func (s *Service) Prune(c *broker.Call, topicOrGlob string) (files []string, err error) {
+	all, err := s.manifestsOf(c, topicOrGlob)
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range all {
+		if forked(c.Broker(), m) {
+			return nil, problem.TierConflict.With("topic %q is paused: %s", m.Name, reasonForked)
+		}
+	}
+	for _, m := range all {
+		p := &pruning{topic: m.Topic, done: make(chan struct{})}
+		if c.YieldTurn(func() { err = s.awaitPruning(c, p) }); err != nil {
+			return files, err
+		}
+		if files = append(files, p.files...); p.err != nil {
+			return files, problem.TierUnavailable.With("topic %q: %v", m.Name, p.err)
+		}
+	}
+	return files, nil
+}
+
+func (s *Service) awaitPruning(c *broker.Call, p *pruning) error {
+	errBusy := problem.TierUnavailable.With("the leader is not ready, or is waiting for the store; try again")
+	tm := s.term.Load()
+	if tm == nil {
+		return errBusy
+	}
+	select {
+	case tm.prunings <- p:
+	case <-tm.ended:
+		return errBusy
+	case <-c.Cancelled():
+		return errBusy
+	case <-time.After(pruneWaitMax):
+		return errBusy
+	}
+	select {
+	case <-p.done:
+		return nil
+	case <-c.Cancelled():
+		return errBusy
+	}
+}
+
+func (r *runner) servePruning(p *pruning) {
+	defer close(p.done)
+	defer r.stats.workingBytes.Store(0)
+	if m := r.engine.Manifest(p.topic); m != nil {
+		p.files, p.err = r.prune(r.term.topic(m), m)
+	}
+}
+
+func (r *runner) prune(t *topic, m *engine.Manifest) (files []string, _ error) {
+	for more := true; more; {
+		if err := r.list(t, m); err != nil {
+			return files, err
+		}
+		folder := t.known().folder
+		if folder.elsewhere {
+			return files, errElsewhere
+		}
+		more = folder.unknownFiles > uint64(len(folder.unknown))
+		for _, name := range folder.unknown {
+			if err := r.delete(m, name); err != nil {
+				return files, err
+			}
+			files = append(files, pathOf(m, name))
+			folder.unknown, folder.unknownFiles = folder.unknown[1:], folder.unknownFiles-1
+			t.learn(func(f *facts) { f.folder = folder })
+		}
+	}
+	if len(files) > 0 {
+		r.options.Logger.Info("pruned the tier store", "topic", m.Name, "files", len(files))
+	}
+	return files, nil
+}

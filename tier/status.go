@@ -1,0 +1,227 @@
+package tier
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"ayder/broker"
+	"ayder/engine"
+)
+
+// The states of a topic.
+const (
+	StateOff         = "off"         // nothing is uploaded, but it may have files
+	StateRunning     = "running"     // it is uploaded when it is due
+	StateFailing     = "failing"     // the leader tries again by itself
+	StatePaused      = "paused"      // its folder is left alone until it is resumed
+	StateUnsupported = "unsupported" // a pattern matches it, but it cannot be tiered
+)
+
+const (
+	reasonNoStore = "the leader has no tier store: start every node with --tier-to"
+	reasonForked  = "the log was restored or cut, and the original server may still use these files: " +
+		"once it does not, run ayder topic tier --resume"
+	reasonElsewhere = "none of its files is in the store: check that --tier-to is the same place on every node, " +
+		"and run ayder topic tier --resume, which uploads what is missing"
+)
+
+// From these shares of a limit of retention on, waiting messages are at risk. An upload is due at a half.
+const (
+	riskWhenStalled = 0.5
+	riskAnyway      = 0.9
+)
+
+// Status is how a topic's tiering is doing. Only the leader knows it.
+type Status struct {
+	Topic    string `json:"topic"`
+	Deleted  bool   `json:"deleted,omitempty"` // only its files are left
+	State    string `json:"state"`
+	Reason   string `json:"reason,omitempty"`   // why it is not running; may name the store
+	Pattern  string `json:"pattern,omitempty"`  // from which it has its rule
+	Location string `json:"location,omitempty"` // the URL of its folder, once it has one
+	UploadMs uint64 `json:"upload_ms,omitempty"`
+
+	Files        uint64 `json:"files"`
+	Bytes        uint64 `json:"bytes"`                    // of the files as they were first uploaded
+	LastUploadMs uint64 `json:"last_upload_ms,omitempty"` // in this leader's term
+
+	LagMessages uint64 `json:"lag_messages"`
+	LagBytes    uint64 `json:"lag_bytes"`
+	LagMs       uint64 `json:"lag_ms"`
+	Late        bool   `json:"late,omitempty"`    // a message has waited well beyond UploadMs
+	AtRisk      bool   `json:"at_risk,omitempty"` // retention is about to delete messages that wait
+
+	SkippedMessages uint64 `json:"skipped_messages"`        // were deleted before their upload
+	SkippedAtMs     uint64 `json:"skipped_at_ms,omitempty"` // when that last happened, in this leader's term
+
+	// What the last listing has found, with the first few of each kind.
+	MissingFiles uint64        `json:"missing_files"`
+	Missing      []MissingFile `json:"missing,omitempty"`
+	UnknownFiles uint64        `json:"unknown_files"`
+	Unknown      []string      `json:"unknown,omitempty"`
+
+	Partitions []PartitionStatus `json:"partitions,omitempty"`
+}
+
+// PartitionStatus is how far a partition is uploaded.
+type PartitionStatus struct {
+	Partition      uint32 `json:"partition"`
+	UploadedOffset uint64 `json:"uploaded_offset"` // the messages below it are uploaded, or were deleted
+	NextOffset     uint64 `json:"next_offset"`
+}
+
+// MissingFile is one that the store should have, and lacks or has damaged.
+type MissingFile struct {
+	Name    string        `json:"name"` // in the topic's folder
+	Offsets []OffsetRange `json:"offsets"`
+}
+
+// OffsetRange is the offsets of a partition from FirstOffset up to NextOffset.
+type OffsetRange struct {
+	Partition   uint32 `json:"partition"`
+	FirstOffset uint64 `json:"first_offset"`
+	NextOffset  uint64 `json:"next_offset"`
+}
+
+// String is for people.
+func (r OffsetRange) String() string {
+	return fmt.Sprintf("offsets %d to %d of partition %d", r.FirstOffset, r.NextOffset-1, r.Partition)
+}
+
+func describeMissing(f *engine.TierFile) MissingFile {
+	missing := MissingFile{Name: f.Name}
+	for i, p := range f.Parts {
+		if p.First < p.End.Offset {
+			missing.Offsets = append(missing.Offsets, OffsetRange{uint32(i), p.First, p.End.Offset})
+		}
+	}
+	return missing
+}
+
+// Status measures a topic now. It never waits for the store.
+func (s *Service) Status(c *broker.Call, t *engine.Topic) (Status, error) {
+	return s.measuredStatus(c, t, c.Engine.Manifest(t.ID())), nil
+}
+
+// List is Status for each topic that has a rule or a folder, deleted ones too, by name. It does not look at rights.
+func (s *Service) List(c *broker.Call) ([]Status, error) {
+	return eachStatus(c.Engine, func(t *engine.Topic, m *engine.Manifest) Status { return s.measuredStatus(c, t, m) }), nil
+}
+
+// Glance is List without the partitions, and with the bytes and the age of each lag as of the last second. It does not
+// block.
+func (s *Service) Glance(b *broker.Broker) []Status {
+	return eachStatus(b.Engine(), func(t *engine.Topic, m *engine.Manifest) Status {
+		return s.status(b, t, m, s.term.Load().factsOf(m))
+	})
+}
+
+// StoreError says why the store is failing, or is empty. Only the leader knows.
+func (s *Service) StoreError() string {
+	if tm := s.term.Load(); tm != nil {
+		if reason := tm.storeError.Load(); reason != nil {
+			return *reason
+		}
+	}
+	return ""
+}
+
+// eachStatus calls status with a topic, a manifest, or both.
+func eachStatus(e *engine.Engine, status func(*engine.Topic, *engine.Manifest) Status) (all []Status) {
+	if len(e.TierRules()) > 0 {
+		for t := range e.AllTopics() {
+			if rule, found := e.TierRuleOf(t); found && !rule.Off && e.Manifest(t.ID()) == nil {
+				all = append(all, status(t, nil))
+			}
+		}
+	}
+	for m := range e.Manifests() {
+		t := e.TopicByID(m.Topic)
+		if _, on := ruleOf(e, t); on || t == nil || m.Next > 0 || m.Pending != nil {
+			all = append(all, status(t, m))
+		}
+	}
+	slices.SortStableFunc(all, func(a, b Status) int { return strings.Compare(a.Topic, b.Topic) })
+	return all
+}
+
+func (s *Service) measuredStatus(c *broker.Call, t *engine.Topic, m *engine.Manifest) Status {
+	known := s.term.Load().factsOf(m)
+	_, on := ruleOf(c.Engine, t)
+	if on {
+		known.backlog, _ = known.backlog.measure(c, t, m) // the runner reports what cannot be read
+	}
+	st := s.status(c.Broker(), t, m, known)
+	for i := 0; t != nil && (on || m != nil) && i < int(t.Partitions()); i++ {
+		p := t.Partition(uint32(i))
+		uploaded := uploadedEnd(m, i).Offset
+		if on {
+			uploaded = firstWaiting(c.Engine, m, p)
+		}
+		st.Partitions = append(st.Partitions, PartitionStatus{uint32(i), uploaded, p.Next()})
+	}
+	return st
+}
+
+// status takes a topic, a manifest, or both.
+func (s *Service) status(b *broker.Broker, t *engine.Topic, m *engine.Manifest, known facts) Status {
+	e := b.Engine()
+	st := Status{Deleted: t == nil, LastUploadMs: known.lastUploadMs, SkippedAtMs: known.skippedAtMs}
+	st.State, st.Reason = s.state(b, t, m, known)
+	if m != nil {
+		st.Topic, st.Files, st.Bytes, st.SkippedMessages = m.Name, m.Files, m.Bytes, m.Skipped
+		if s.HasStore() {
+			st.Location = strings.TrimSuffix(s.options.URL, "/") + "/" + m.Folder
+		}
+		folder := known.folder
+		st.MissingFiles, st.Missing = uint64(len(folder.missing)), folder.missingShown
+		st.UnknownFiles, st.Unknown = folder.unknownFiles, folder.unknown[:min(len(folder.unknown), namesShown)]
+	}
+	if t == nil {
+		return st
+	}
+	st.Topic = t.Name()
+	rule, on := ruleOf(e, t)
+	st.Pattern = rule.Glob
+	if !on {
+		return st
+	}
+	for i := range t.Partitions() {
+		p := t.Partition(i)
+		st.LagMessages += messagesIn(e, p.Stream(), firstWaiting(e, m, p), p.Next())
+	}
+	if tm := s.term.Load(); tm != nil && m != nil {
+		st.SkippedMessages = skippedMessages(e, t, tm.topic(m))
+	}
+	st.UploadMs = uploadMs(rule)
+	if st.LagMessages > 0 {
+		p := s.plan(e, b, t, rule, known.backlog)
+		st.LagBytes, st.LagMs, st.Late = p.backlog.bytes(), p.lagMs(), p.late()
+		used := p.retentionUsed()
+		st.AtRisk = used >= riskAnyway || (used >= riskWhenStalled && (st.Late || st.State != StateRunning))
+	}
+	return st
+}
+
+func (s *Service) state(b *broker.Broker, t *engine.Topic, m *engine.Manifest, known facts) (state, reason string) {
+	rule, on := ruleOf(b.Engine(), t)
+	hasFiles := m != nil && (m.First < m.Next || m.Pending != nil)
+	switch {
+	case m != nil && forked(b, m):
+		return StatePaused, reasonForked
+	case !s.HasStore() && (on || hasFiles):
+		return StateFailing, reasonNoStore
+	case known.folder.elsewhere:
+		return StatePaused, reasonElsewhere
+	case known.failure != "":
+		return StateFailing, known.failure
+	case on:
+		return StateRunning, ""
+	case awaitsArrival(b.Engine(), t):
+		return StateOff, "it is being moved here, and is uploaded once that is done"
+	case rule.Glob != "" && !rule.Off:
+		return StateUnsupported, t.WhyUntierable()
+	}
+	return StateOff, ""
+}

@@ -1,0 +1,129 @@
+package tier
+
+import (
+	"maps"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ayder/broker"
+	"ayder/engine"
+	"ayder/internal/backoff"
+	"ayder/internal/clock"
+)
+
+// term is what a leader knows beyond the log. The next leader finds all of it out again.
+type term struct {
+	work     clock.Alarm   // has the runner make a round
+	prunings chan *pruning // for the runner
+	ended    <-chan struct{}
+
+	dueAt      atomic.Int64           // by Service.steady: when the runner has work even if nothing is written
+	erasures   atomic.Uint64          // that were asked for
+	storeError atomic.Pointer[string] // nil while the store works
+	topicBytes atomic.Int64           // the watcher's estimate of topics
+
+	mu     sync.Mutex
+	topics map[uint32]*topic // of those that have a manifest
+}
+
+// topic is what a leader knows of one manifest.
+type topic struct {
+	id uint32
+
+	mu    sync.Mutex
+	facts facts
+
+	// The rest is the runner's own.
+	pauses    backoff.Exponential
+	retryAt   time.Duration     // by Service.steady, after a failure
+	listed    bool              // in this term
+	listedDay uint64            // see listEvery
+	verified  map[uint64]uint64 // the sizes of sound files that differ from their entries, by number
+	removal   *removal          // under way
+}
+
+// facts are what the goroutines tell each other of a topic. Their lists are replaced, never changed.
+type facts struct {
+	backlog  backlog
+	folder   survey // by the last listing
+	failure  string // of the last turn
+	encoding bool   // messages that retention deletes now may be in the file already
+	resumed  bool   // since the last listing
+
+	// Of term.erasures: those that the runner is done with, and those that had been asked for before its last turn.
+	erasures, erasureTried uint64
+
+	lastUploadMs uint64
+	skipped      uint64 // as far as the watcher has logged it
+	skippedAtMs  uint64
+}
+
+// Run is the broker.RunFunc of Kind.
+func (s *Service) Run(r *broker.Runner) error {
+	if err := r.Confirm(); err != nil {
+		return err
+	}
+	tm := &term{
+		work: clock.NewAlarm(), prunings: make(chan *pruning), ended: r.Context().Done(), topics: map[uint32]*topic{},
+	}
+	s.term.Store(tm)
+	defer s.term.Store(nil)
+	if err := s.resumeAfterTakeOver(r.Call); err != nil {
+		return err
+	}
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	if s.HasStore() {
+		wg.Go(func() {
+			if s.options.Background != nil {
+				runtime.LockOSThread() // never unlocked, so that the thread ends with its priority
+				s.options.Background()
+			}
+			newRunner(s, tm, r).run()
+		})
+	}
+	s.watch(r.Context(), tm, r.Broker())
+	return nil
+}
+
+// topic returns what is known of a manifest, which at first is nothing.
+func (tm *term) topic(m *engine.Manifest) *topic {
+	tm.mu.Lock()
+	defer tm.mu.Unlock()
+	t := tm.topics[m.Topic]
+	if t == nil {
+		t = &topic{id: m.Topic, facts: facts{skipped: m.Skipped}}
+		t.pauses = backoff.Exponential{Min: retryPauseMin, Max: retryPauseMax}
+		tm.topics[m.Topic] = t
+	}
+	return t
+}
+
+// factsOf may be called on a nil term, and with a nil manifest.
+func (tm *term) factsOf(m *engine.Manifest) facts {
+	if tm == nil || m == nil {
+		return facts{}
+	}
+	return tm.topic(m).known()
+}
+
+// forgetDropped forgets the topics that have no manifest any more.
+func (tm *term) forgetDropped(e *engine.Engine) {
+	tm.mu.Lock()
+	defer tm.mu.Unlock()
+	maps.DeleteFunc(tm.topics, func(id uint32, _ *topic) bool { return e.Manifest(id) == nil })
+}
+
+func (t *topic) known() facts {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.facts
+}
+
+func (t *topic) learn(change func(*facts)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	change(&t.facts)
+}

@@ -1,0 +1,127 @@
+// Package tier uploads the messages of topics to a bucket or a shared directory, as Parquet files, and deletes the
+// files when their messages have gone. No write and no read of the log waits for it.
+//
+// The log is the only record of what is in the store. Each topic has a manifest there: a head (engine.Manifest) and an
+// entry for each file (entries.go). Two goroutines of the leader work from it:
+//
+//   - The watcher measures what waits in each topic (watch.go, backlog.go). It never touches the store, so the status
+//     stays true while that hangs.
+//   - The runner makes all requests to the store, one at a time, and gives each topic a short turn (runner.go): it
+//     uploads (plan.go, encode.go, upload.go), deletes (sweep.go), erases (erase.go), lists (listing.go) and prunes.
+//
+// A runner may outlive its term, and a request may take effect after it has failed. These rules make that harmless:
+//
+//   - A file's name and offsets are logged before it is written, and never change. So whoever writes it, and however
+//     often, the store has each offset once.
+//   - A file is deleted only for what no later leader can undo: committed floors, or a committed deletion of its topic.
+//   - A deletion is logged after it is done, and may be repeated.
+package tier
+
+import (
+	"cmp"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"ayder/backup/objstore"
+	"ayder/engine"
+	"ayder/internal/budget"
+	"ayder/internal/clock"
+)
+
+// Kind is that of the definition whose runner does the work of all topics.
+const Kind = "tier"
+
+// UploadDefault is the longest wait of a message for its upload, unless a rule says otherwise.
+const UploadDefault = time.Hour
+
+// The sizes of a file and of its row groups, on a large machine and at least.
+const (
+	fileBytesMax  = 32 << 20
+	fileBytesMin  = 2 << 20
+	groupBytesMax = 4 << 20
+	groupBytesMin = 256 << 10
+)
+
+// Options are what a Service needs of its node.
+type Options struct {
+	Store       objstore.Store // nil: this node has none, and uploads nothing
+	URL         string         // of the store, for the status
+	KeepDeleted time.Duration  // for which a file outlives its messages
+	FileBytes   int            // 0: the budget's share
+	Memory      budget.Budget
+
+	// TookOver says that this node has just been restored from a backup whose server has given way to it. The topics
+	// that the restore has paused then resume by themselves.
+	TookOver bool
+
+	Clock      clock.Clock
+	Logger     *slog.Logger
+	Background func() // lowers the priority of the calling thread; may be nil
+}
+
+// Log is the part of broker.Broker that tells what a node has applied.
+type Log interface {
+	Engine() *engine.Engine
+	Branch() string
+}
+
+// Service is one node's part in tiering. Any goroutine may use it.
+type Service struct {
+	options    Options
+	groupBytes int
+
+	term    atomic.Pointer[term] // nil unless this node leads
+	written clock.Alarm          // ends the watcher's rest
+	stats   counters
+}
+
+// New starts nothing. Run does the work, once there is a rule.
+func New(o Options) *Service {
+	o.FileBytes = cmp.Or(o.FileBytes, max(o.Memory.Share(fileBytesMax), fileBytesMin))
+	groupBytes := min(max(o.Memory.Share(groupBytesMax), groupBytesMin), o.FileBytes)
+	return &Service{options: o, groupBytes: groupBytes, written: clock.NewAlarm()}
+}
+
+// HasStore reports whether this node can upload when it leads.
+func (s *Service) HasStore() bool { return s.options.Store != nil }
+
+// Wake says that the log has grown. It does not block, and costs next to nothing.
+func (s *Service) Wake() { s.written.Ring() }
+
+// steady is a time that setting the clock does not move.
+func (s *Service) steady() time.Duration {
+	_, steady := s.options.Clock.Read()
+	return steady
+}
+
+// Stats counts what this node has done since its start.
+type Stats struct {
+	Uploads, UploadedBytes uint64 // files, also those that were written again
+	Deleted                uint64 // files
+	Requests, Failures     uint64
+}
+
+type counters struct {
+	uploads, uploadedBytes, deleted, requests, failures atomic.Uint64
+
+	erasing      atomic.Uint64 // steps, which tell AwaitErased that it is worth waiting
+	workingBytes atomic.Int64  // of the file or the listing at hand
+}
+
+// Stats does not block.
+func (s *Service) Stats() Stats {
+	c := &s.stats
+	return Stats{
+		Uploads: c.uploads.Load(), UploadedBytes: c.uploadedBytes.Load(), Deleted: c.deleted.Load(),
+		Requests: c.requests.Load(), Failures: c.failures.Load(),
+	}
+}
+
+// MemoryBytes estimates what the work holds. It does not block.
+func (s *Service) MemoryBytes() int64 {
+	if tm := s.term.Load(); tm != nil {
+		return s.stats.workingBytes.Load() + tm.topicBytes.Load()
+	}
+	return 0
+}
