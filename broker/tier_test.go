@@ -125,3 +125,15 @@ func TestRefusalsOfTiering(t *testing.T) {
 		t.Errorf("a refused change has left the configs %q", configs)
 	}
 }
+
+func TestATieredPatternCannotBeGivenAway(t *testing.T) {
+	f := newFixture(t, 1)
+	testkit.Must(t, f.call().SetTierRule("eu.*", &engine.TierSettings{}))
+	check := NameCheck{
+		CheckDefined: func(string, string) error { return nil },
+		CheckPolicy:  func(glob, setting, _ string) error { return errors.New(glob + " has " + setting) },
+	}
+	if err := check.catalogue(f.Engine()); fmt.Sprint(err) != "eu.* has tiering" {
+		t.Error(err)
+	}
+}

@@ -45,7 +45,8 @@ func (c *pendingTopics) countUnfinished(topic uint32, more int) {
 	if c.unfinished == nil {
 		c.unfinished = map[uint32]int{}
 	}
-	if c.unfinished[topic] += more; c.unfinished[topic] <= 0 {
+	c.unfinished[topic] += more
+	if c.unfinished[topic] <= 0 {
 		delete(c.unfinished, topic)
 	}
 }

@@ -85,7 +85,8 @@ func (f *TierFile) appendTo(b []byte) []byte {
 // ReadTierFile decodes a record of a ManifestStream. The result shares no memory with it.
 func ReadTierFile(m *record.Record) (*TierFile, error) {
 	d := codec.NewReader(m.Value)
-	if f := readTierFile(&d); d.Done() {
+	f := readTierFile(&d)
+	if d.Done() {
 		return f, nil
 	}
 	return nil, fmt.Errorf("entry of a manifest in %d bytes: %w", len(m.Value), record.ErrMalformed)
@@ -128,7 +129,8 @@ func readByPartition(d *codec.Reader) []uint64 {
 // readList reads a count and that many items. It returns nil for none.
 func readList[T any](d *codec.Reader, most int, read func(*codec.Reader) T) []T {
 	n := readCount(d)
-	if d.Require(n <= most); n == 0 || d.Failed() {
+	d.Require(n <= most)
+	if n == 0 || d.Failed() {
 		return nil
 	}
 	list := make([]T, n)
@@ -147,7 +149,8 @@ func captureTiers(c *Capture) encoder {
 	if !c.includesCatalogue() || !e.TiersInUse() {
 		return nil
 	}
-	asOf, patterns, manifests := e.tiers.asOf.Load(), e.TierPatterns(), e.Manifests()
+	asOf := e.tiers.asOf.Load()
+	patterns, manifests := e.TierPatterns(), e.Manifests()
 	return func(dst []byte) []byte {
 		var rules []TierRule
 		for t := range c.topics.all {

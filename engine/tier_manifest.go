@@ -176,7 +176,8 @@ func (c *Catalogue) PutManifest(
 	if next != nil {
 		body = next.appendTo(nil)
 		d := codec.NewReader(body)
-		if next = readManifest(&d, topic); !d.Done() {
+		next = readManifest(&d, topic)
+		if !d.Done() {
 			return nil, nil, fmt.Errorf("%w: the head is inconsistent, or exceeds a limit", ErrBadManifest)
 		}
 	}

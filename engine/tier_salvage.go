@@ -11,7 +11,8 @@ import (
 
 func (v *Salvager) prepareTierRule(sec *section) error {
 	d := codec.NewReader(sec.Body)
-	if r, _ := readTierRule(&d); d.Done() {
+	r, _ := readTierRule(&d)
+	if d.Done() {
 		return v.topicsUpTo(r.Topic, Sealed)
 	}
 	return nil // applying it says what is wrong

@@ -161,7 +161,8 @@ func TestTieringConflictsInEitherOrder(t *testing.T) {
 		},
 	}
 	for _, pair := range []string{
-		"rule compaction", "compaction rule", "rule unfinished", "unfinished rule", "file compaction", "compaction file",
+		"rule compaction", "compaction rule", "rule unfinished", "unfinished rule",
+		"file compaction", "compaction file",
 	} {
 		for _, fate := range []string{"applied", "in flight", "rolled back"} {
 			w := newWorld(t, Config{Shards: 2})
@@ -437,4 +438,17 @@ func FuzzReadTierFile(f *testing.F) {
 			t.Fatalf("%+v comes back as %+v: %v", file, again, err)
 		}
 	})
+}
+
+func TestLookingUpTiersAllocatesNothing(t *testing.T) {
+	w := sampleTiers(t, 1)
+	w.do(retainByPattern("o*", 9))
+	other := w.topic("other", 1)
+	if n := testing.AllocsPerRun(10, func() {
+		w.e.Manifest(1)
+		w.e.TierRuleOf(other)
+		w.e.PolicyByPattern("other")
+	}); n > 0 {
+		t.Errorf("%v allocations", n)
+	}
 }
