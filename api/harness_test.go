@@ -231,6 +231,7 @@ func newFixture(t testing.TB, backend string, change ...func(*settings)) *fixtur
 	o.Storage = noStorage{}
 	o.Erase = eraseNothing
 	o.Push, o.Links = idleRunners(t)
+	o.Tiers = idleTiers()
 	o.brokerOptions = broker.Options{
 		NewReader: func() broker.Reader { return log },
 		OpenLog:   func(l *netpoll.Loop, _ func()) (broker.Log, error) { return log.Writer(l), nil },

@@ -187,6 +187,10 @@ func (x *exchange) putPath(name string, v []byte) error {
 	}
 	switch name {
 	case "topic":
+		if x.route.is(topicOrPattern) && bytes.IndexByte(v, '*') >= 0 {
+			a.pattern = v
+			return x.CheckWholeGlob(string(v))
+		}
 		a.topic = v
 		return x.CheckTopic(v)
 	case "group":

@@ -198,6 +198,15 @@ func runnerRoutes() []route {
 		offLoop("PUT /broker/links/{link}", plain.PutLink, read|write|admin, leader, noParams, global, namesInBody),
 		offLoop("POST /broker/links/{link}/resume", plain.ResumeLink, admin, leader, noParams, global),
 		offLoop("DELETE /broker/links/{link}", plain.DeleteLink, admin, leader, noParams, global),
+		spanning("GET /broker/tiers", plain.ListTiers, read, coordinated, accepts(pPattern), "topic"),
+		offLoop("GET /broker/topics/{topic}/tier", plain.DescribeTier, read, coordinated, noParams),
+		offLoop("PUT /broker/topics/{topic}/tier", plain.PutTier, admin, leader, noParams, topicOrPattern),
+		offLoop("DELETE /broker/topics/{topic}/tier", plain.DeleteTier, admin, leader, noParams, topicOrPattern),
+		// Only the operator can know whether another server still uses the store.
+		offLoop("POST /broker/topics/{topic}/tier/resume", plain.ResumeTier, admin, leader, noParams,
+			topicOrPattern, global),
+		offLoop("POST /broker/topics/{topic}/tier/prune", plain.PruneTier, admin, leader, noParams,
+			topicOrPattern, global),
 		spanning("GET /broker/edges", plain.ListEdges, read, coordinated, accepts(pLimit, pAfter, pSort, pSearch),
 			"topic", "name", "direction"),
 		offLoop("DELETE /broker/topics/{topic}/edges", plain.ForgetEdge, admin, leader, accepts(pName)),
@@ -329,6 +338,7 @@ const (
 	hasStatement                            // its body is SQL, which decides its role and access (statement.go)
 	anyGroup                                // the name of its group has no say in that
 	optionalGroup                           // it only reads, so a group that the token may not use counts as none
+	topicOrPattern                          // the topic in its path may be a pattern
 	audited                                 // it leaves an audit line; compile sets this by needsAudit
 	plainLane
 

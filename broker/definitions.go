@@ -73,12 +73,16 @@ func (c *Call) MayAddRunner() error {
 	return nil
 }
 
+// TierKind is that of the one definition whose runner does all tiering. No list shows it, since it is nobody's to
+// change, and each topic has a status of its own.
+const TierKind = "tier"
+
 // Definitions returns those whose name and topic the token can access, by kind and name.
 func (r *Request) Definitions() []*engine.Definition {
 	return slices.DeleteFunc(slices.Clone(r.Engine.Definitions().All()), func(d *engine.Definition) bool {
 		if group, isPush := strings.CutPrefix(d.Name, d.Topic+"/"); isPush && d.Kind != SiteKind {
 			return !r.CanAccessGroup(d.Topic, group)
 		}
-		return d.Kind == SiteKind || !r.CanAccess(d.Topic) || !r.allows([]byte(d.Name))
+		return d.Kind == SiteKind || d.Kind == TierKind || !r.CanAccess(d.Topic) || !r.allows([]byte(d.Name))
 	})
 }

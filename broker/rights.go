@@ -252,6 +252,16 @@ func (r *Request) CoversGlob(glob string) bool {
 	return r.grants().AllowsPrefix(r.role|auth.Any, prefix)
 }
 
+// CheckWholeGlob refuses an invalid glob, and one for which CoversGlob is false. It guards the settings of a pattern,
+// which keep nothing of their token.
+func (r *Request) CheckWholeGlob(glob string) error {
+	if _, err := r.Pattern(glob); err != nil || r.CoversGlob(glob) {
+		return err
+	}
+	return problem.Forbidden.With("the pattern %q could match topics that the token does not administer; "+
+		"begin it with the token's prefix", glob)
+}
+
 // CanAccessSome reports whether the token can access some name that begins with prefix.
 func (r *Request) CanAccessSome(prefix string) bool { return len(r.narrow(prefix)) > 0 }
 

@@ -2450,6 +2450,7 @@ paths:
                               type: object
                               description: the partition's own policy, if it has one; a limit that is not 0 overrides the topic's
                               properties: {ttl_ms: {type: integer, format: int64}, max_bytes: {type: integer, format: int64}}
+                      tiered: {type: boolean, description: 'whether its messages are uploaded as Parquet files; absent if they are not, and it has no files'}
                       pattern_retention: {type: object, description: 'the limits that patterns set for this topic, if any', required: [ttl_ms, max_bytes], properties: {ttl_ms: {type: integer, format: int64}, max_bytes: {type: integer, format: int64}}}
                       default_retention:
                         type: object
@@ -2545,6 +2546,112 @@ paths:
                 type: object
                 required: [ok, topic, compact]
                 properties: {ok: {type: boolean, x-const: true}, topic: {type: string}, compact: {type: boolean}, compaction: {$ref: '#/components/schemas/Compaction'}, warning: {$ref: '#/components/schemas/UnitWarning'}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/tiers:
+    get:
+      operationId: listTiers
+      tags: [topics]
+      summary: List the topics that are tiered or have files, and the patterns that tier topics
+      description: The topics come by name. A deleted one is listed for as long as it has files, so a name can occur twice.
+      x-role: read
+      parameters:
+        - {name: pattern, in: query, description: only the topics that match, schema: {$ref: '#/components/schemas/Pattern'}}
+        - $ref: '#/components/parameters/clusters'
+      responses:
+        '200':
+          description: The topics, without their partitions
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [ok, tiers, count]
+                properties:
+                  ok: {type: boolean, x-const: true}
+                  tiers: {type: array, items: {allOf: [{$ref: '#/components/schemas/TierStatus'}, {type: object, properties: {cluster: {$ref: '#/components/schemas/ItemCluster'}}}]}}
+                  count: {type: integer, format: int64}
+                  patterns:
+                    type: array
+                    description: "those within the token's names, by precedence; absent from a list of several clusters"
+                    items: {type: object, required: [pattern, upload_ms], properties: {pattern: {type: string}, upload_ms: {type: integer, format: int64}}}
+                  unreachable: {$ref: '#/components/schemas/Unreachable'}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/topics/{topic}/tier:
+    get:
+      operationId: describeTier
+      tags: [topics]
+      summary: Show how far a topic has been uploaded as Parquet files, and where they are
+      x-role: read
+      parameters:
+        - $ref: '#/components/parameters/topic'
+      responses:
+        '200': {description: Its status, content: {application/json: {schema: {allOf: [{$ref: '#/components/schemas/OK'}, {$ref: '#/components/schemas/TierStatus'}]}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+    put:
+      operationId: putTier
+      tags: [topics]
+      summary: Upload a topic, or all that match a pattern, as Parquet files
+      description: |
+        `/docs/tiering` explains it. Without `upload_ms`, a topic or pattern that is tiered already keeps its settings.
+        A compacted or rocket topic, or one that retains only unfinished messages, gets 409 `tier_conflict`. So does any topic or pattern if the
+        leader has no `--tier-to`.
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/topicOrPattern'
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                upload_ms: {type: integer, format: int64, minimum: 0, maximum: 31622400000, description: 'the longest wait before a message is uploaded; 0: the default, an hour'}
+      responses:
+        '200': {description: The settings in force, content: {application/json: {schema: {$ref: '#/components/schemas/TierRule'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: deleteTier
+      tags: [topics]
+      summary: Stop uploading a topic, or remove a pattern's tiering
+      description: The files stay until their messages are deleted. A topic that a pattern matches is left out of all patterns from now on.
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/topicOrPattern'
+      responses:
+        '200': {description: It is off, content: {application/json: {schema: {$ref: '#/components/schemas/TierRule'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/topics/{topic}/tier/resume:
+    post:
+      operationId: resumeTier
+      tags: [topics]
+      summary: Let paused topics write to the store again, after a restore or a change of the store
+      description: No other server may still use their folders. It covers deleted topics too. The token must have no prefix.
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/topicOrPattern'
+      responses:
+        '200':
+          description: Resumed
+          content: {application/json: {schema: {type: object, required: [ok, resumed], properties: {ok: {type: boolean, x-const: true}, resumed: {type: integer, format: int64, description: how many topics were paused}}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
+  /broker/topics/{topic}/tier/prune:
+    post:
+      operationId: pruneTier
+      tags: [topics]
+      summary: Delete the files in a topic's folder that its log does not know
+      description: A restore leaves such files. Only names like the server's own are deleted. The token must have no prefix.
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/topicOrPattern'
+      responses:
+        '200':
+          description: Deleted
+          content: {application/json: {schema: {type: object, required: [ok, deleted], properties: {ok: {type: boolean, x-const: true}, deleted: {type: array, items: {type: string}, description: the names of the files}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/delete-before:
@@ -3442,7 +3549,8 @@ paths:
                           description: >-
                             no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup,
                             backup_upkeep, lagging, disk_low, memory_full, stream_memory, connection_limit, idempotency, overloaded, elections, slow, certificate, tokens, reload, clock, runner, pipeline, repeated_commit,
-                            pipeline_loss, pipeline_memory, pipeline_rights, pipeline_dead_letters, link, hand_over, group_full, group_loss, writes_refused, group_at_risk, group_unread, shared_groups, restored, edge, move, mixed_versions or unchecked. Later versions may add some.
+                            pipeline_loss, pipeline_memory, pipeline_rights, pipeline_dead_letters, tier_no_store, tier_failing, tier_paused, tier_late, tier_at_risk, tier_loss, tier_missing, tier_unknown,
+                            link, hand_over, group_full, group_loss, writes_refused, group_at_risk, group_unread, shared_groups, restored, edge, move, mixed_versions or unchecked. Later versions may add some.
                         severity: {type: string, enum: [critical, warning, notice]}
                         node_id: {type: string, description: absent for the cluster as a whole}
                         subject: {type: string, description: 'which runner, pipeline, group, certificate or cluster'}
@@ -3747,6 +3855,12 @@ components:
     bearer: {type: http, scheme: bearer, description: a token's secret or a JWT}
     basic: {type: http, scheme: basic, description: 'any user name, the token as password'}
   parameters:
+    topicOrPattern:
+      name: topic
+      in: path
+      required: true
+      description: A topic, or a pattern with a star. The token must administer all names that begin like the pattern.
+      schema: {$ref: '#/components/schemas/Pattern'}
     stream_ms:
       name: stream_ms
       in: query
@@ -3941,6 +4055,58 @@ components:
         expires_ms: {type: [integer, 'null'], format: int64}
         ttl_ms: {type: integer, format: int64}
         forked_from: {type: string}
+    TierRule:
+      type: object
+      required: [ok, tiered]
+      properties:
+        ok: {type: boolean, x-const: true}
+        topic: {type: string}
+        pattern: {type: string, description: 'the pattern of the call, or the one by which the topic is tiered'}
+        tiered: {type: boolean}
+        upload_ms: {type: integer, format: int64}
+        warning: {type: string, description: 'a number seems to lack its unit, or a pattern matches nothing or was not tiered'}
+    TierStatus:
+      type: object
+      required: [topic, state, files, bytes, lag_messages, lag_ms, skipped_messages]
+      properties:
+        topic: {type: string}
+        deleted: {type: boolean, description: only its files are left}
+        state: {enum: ['off', running, failing, paused, unsupported], description: '`/docs/reference-tiering` explains them'}
+        reason: {type: string, description: 'why it is not running. That of a failure is only for `admin` without a prefix'}
+        pattern: {type: string, description: "by which it is tiered, if that lies within the token's names"}
+        location: {type: string, description: 'its folder, once it has one; only for `admin` without a prefix'}
+        upload_ms: {type: integer, format: int64}
+        files: {type: integer, format: int64}
+        bytes: {type: integer, format: int64, description: of the files as they were first uploaded}
+        last_upload_ms: {type: integer, format: int64, description: absent if this leader has made none}
+        lag_messages: {type: integer, format: int64, description: that wait for their upload}
+        lag_bytes: {type: integer, format: int64}
+        lag_ms: {type: integer, format: int64, description: the age of the oldest of them}
+        late: {type: boolean, description: 'that is over a minute beyond `upload_ms`'}
+        at_risk: {type: boolean, description: retention will soon delete messages that wait}
+        skipped_messages: {type: integer, format: int64, description: that were deleted before their upload}
+        skipped_at_ms: {type: integer, format: int64, description: when that last happened under this leader}
+        missing_files: {type: integer, format: int64, description: 'that the store has lost or damaged, by the last listing'}
+        missing:
+          type: array
+          description: the first ten
+          items:
+            type: object
+            required: [name, offsets]
+            properties:
+              name: {type: string}
+              offsets: {type: array, items: {type: object, required: [partition, first_offset, next_offset], properties: {partition: {type: integer, format: int64}, first_offset: {type: integer, format: int64}, next_offset: {type: integer, format: int64}}}}
+        unknown_files: {type: integer, format: int64, description: 'in its folder that the log does not know, by the last listing'}
+        unknown: {type: array, items: {type: string}, description: the first ten}
+        partitions:
+          type: array
+          items:
+            type: object
+            required: [partition, uploaded_offset, next_offset]
+            properties:
+              partition: {type: integer, format: int64}
+              uploaded_offset: {type: integer, format: int64, description: 'the messages below it are uploaded, or were deleted'}
+              next_offset: {type: integer, format: int64}
     RunnerStatus:
       type: object
       description: It starts again after a restart or a failover.

@@ -24,13 +24,14 @@ import (
 	"time"
 
 	"ayder/backup/objstore"
+	"ayder/broker"
 	"ayder/engine"
 	"ayder/internal/budget"
 	"ayder/internal/clock"
 )
 
 // Kind is that of the definition whose runner does the work of all topics.
-const Kind = "tier"
+const Kind = broker.TierKind
 
 // UploadDefault is the longest wait of a message for its upload, unless a rule says otherwise.
 const UploadDefault = time.Hour

@@ -147,6 +147,10 @@ func (r *Request) whatStays(t *engine.Topic, queues []*broker.QueueStatus) (all 
 			say("%s %s stays with the old topic: set it again for the new one", d.Kind, d.Name)
 		}
 	}
+	if tieredOf(r.Server.Broker.Engine(), t) != nil {
+		say("tiering stays with the old topic, and its files go after that is deleted: tier the new one, " +
+			"which uploads all messages again")
+	}
 	pipelines, err := r.Pipelines()
 	if err != nil {
 		return nil, err

@@ -26,6 +26,7 @@ import (
 	"ayder/link"
 	"ayder/link/edges"
 	"ayder/push"
+	"ayder/tier"
 )
 
 // Handler serves one call. What it returns is the body of a 200 answer, unless it is a Response.
@@ -43,6 +44,7 @@ type Options struct {
 	Storage      Storage
 	Push         *push.Service
 	Links        *link.Service
+	Tiers        *tier.Service
 	Edges        *edges.Table           // may be nil
 	Router       *routing.Router        // nil: this cluster has all names
 	Erase        func() (Erased, error) // blocks

@@ -197,6 +197,7 @@ func (r *Request) localReport(routes func(context.Context) []health.Problem) (re
 	r.addSplitPipelines(own)
 	r.addLinks(own)
 	r.addEdges(own)
+	r.addTiers(own)
 	r.addMoves(own)
 	r.addRefusedWrites(own)
 	r.addFullPools(own)

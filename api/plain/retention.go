@@ -149,11 +149,8 @@ func (q *retentionRequest) checkPattern(r *Request) error {
 		return err
 	case !strings.Contains(*q.Pattern, "*"):
 		return problem.BadTopic.With("a pattern needs a star; name a single topic in topic")
-	case !r.CoversGlob(*q.Pattern):
-		return problem.Forbidden.With("the pattern %q could match topics that the token does not administer; "+
-			"begin it with the token's prefix", *q.Pattern)
 	}
-	return nil
+	return r.CheckWholeGlob(*q.Pattern)
 }
 
 func (q *retentionRequest) update(r *Request) (u engine.RetentionUpdate, err error) {

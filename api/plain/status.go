@@ -75,6 +75,7 @@ func Metrics(r *Request) (any, error) {
 	}
 	if !r.flag("totals") { // which is for whoever looks often: with thousands of topics these series are megabytes
 		observeRunners(r, s)
+		observeTiers(r, s)
 		observeProblems(r, s)
 		if err := cmp.Or(observeGroups(r, s), observePipelines(r, s), observeQueues(r, s)); err != nil {
 			return nil, err

@@ -181,6 +181,7 @@ func DescribeTopic(r *Request) (any, error) {
 		List      []partition `json:"partition_list"`
 		Default   policy      `json:"default_retention,omitzero"`
 		ByPattern policy      `json:"pattern_retention,omitzero"`
+		Tiered    *bool       `json:"tiered,omitempty"`
 		role
 	}
 	t, err := r.Topic(r.Path["topic"])
@@ -198,6 +199,7 @@ func DescribeTopic(r *Request) (any, error) {
 	}
 	a := answer{topicSettings: settingsOf(t), Default: policy(r.Server.Broker.Engine().DefaultPolicy()), role: r.role()}
 	a.ByPattern = policy(r.Server.Broker.Engine().PolicyByPattern(t.Name()))
+	a.Tiered = tieredOf(r.Server.Broker.Engine(), t)
 	for i := range t.Partitions() {
 		s, retention := t.Partition(i).Stats(), r.Server.Broker.Engine().Retention(t, i)
 		own := policy(t.PartitionPolicy(i))

@@ -61,6 +61,15 @@ const (
 	PipelineMemory      Kind = "pipeline_memory"
 	PipelineRights      Kind = "pipeline_rights"
 	PipelineDeadLetters Kind = "pipeline_dead_letters"
+
+	TierNoStore Kind = "tier_no_store"
+	TierFailing Kind = "tier_failing"
+	TierPaused  Kind = "tier_paused"
+	TierLate    Kind = "tier_late"
+	TierAtRisk  Kind = "tier_at_risk"
+	TierLoss    Kind = "tier_loss"
+	TierMissing Kind = "tier_missing"
+	TierUnknown Kind = "tier_unknown"
 )
 
 // Scope says whether a kind of problem counts for those who ask only about the nodes.
@@ -115,6 +124,14 @@ var Kinds = []KindInfo{
 	{PipelineMemory, Warning, ScopeOther, false},
 	{PipelineRights, Warning, ScopeOther, false},
 	{RepeatedCommit, Warning, ScopeOther, false},
+	{TierNoStore, Warning, ScopeOther, false},
+	{TierFailing, Warning, ScopeOther, false},
+	{TierPaused, Warning, ScopeOther, false},
+	{TierLate, Warning, ScopeOther, false},
+	{TierAtRisk, Warning, ScopeOther, false},
+	{TierLoss, Warning, ScopeOther, false},
+	{TierMissing, Warning, ScopeOther, false},
+	{TierUnknown, Warning, ScopeOther, false},
 	{Link, Notice, ScopeOther, false},     // it goes on, and its warning may be about the past
 	{HandOver, Notice, ScopeOther, false}, // a member may take as long as it likes for a record
 	{GroupFull, Warning, ScopeOther, false},

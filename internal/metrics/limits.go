@@ -17,6 +17,9 @@ const (
 	// EdgesMax is how many edges get series of their own, two each.
 	EdgesMax = 2000
 
+	// TieredTopicsMax is how many tiered topics get series of their own, five each.
+	TieredTopicsMax = 500
+
 	// boundsMax is the largest number of bounds of a Histogram.
 	boundsMax = 24
 

@@ -68,8 +68,9 @@ type Sample struct {
 	Network        Network
 	Log            Log
 	Cleaner        Cleaner
-	Push           *Push   // may be nil
-	Backup         *Backup // likewise
+	Push           *Push    // may be nil
+	Backup         *Backup  // likewise
+	Tiering        *Tiering // likewise
 	Queries        Queries
 	ResponseMemory ResponseMemory
 

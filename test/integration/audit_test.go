@@ -19,7 +19,8 @@ var (
 	auditedRoutes = routeList(`
 		POST /broker/topics, DELETE /broker/topics/{topic}, POST /broker/topics/{topic}/partitions,
 		POST /broker/topics/{topic}/compaction, POST /broker/topics/{topic}/move, DELETE /broker/topics/{topic}/writers,
-		POST /broker/delete-topics,
+		POST /broker/delete-topics, PUT /broker/topics/{topic}/tier, DELETE /broker/topics/{topic}/tier,
+		POST /broker/topics/{topic}/tier/resume, POST /broker/topics/{topic}/tier/prune,
 		POST /broker/delete-before, POST /broker/retention, DELETE /broker/groups/{group},
 		POST /broker/groups/{group}/reset, POST /broker/pipelines, DELETE /broker/pipelines/{pipeline},
 		PUT /broker/pipelines/{pipeline}, POST /broker/pipelines/{pipeline}/pause,

@@ -111,14 +111,14 @@ func tokensOfTheWalk(t *testing.T, issuer *jwttest.Issuer) []string {
 	return newTokenFile(t, strings.Join(tokens, "\n")+"\n"+issuer.Line("walk", true)+rulesOfTheWalk()).env()
 }
 
-// remotesOfTheWalk gives each tenant a remote. The endpoints are paused, so nothing is sent there.
+// remotesOfTheWalk gives each tenant a remote, and all a tier store. The endpoints are paused, so nothing is sent.
 func remotesOfTheWalk(t *testing.T) []string {
 	var lines strings.Builder
 	addr := testkit.MustFreeAddr(t)
 	for n := range tenantsMax {
 		fmt.Fprintf(&lines, "t.%d.remote http://%s\n", n, addr)
 	}
-	return testkit.MustPushFlags(t, lines.String())
+	return append(testkit.MustPushFlags(t, lines.String()), "--tier-to", t.TempDir())
 }
 
 // The foreign tenant's names and values begin with its mark. Answers show some values in base64.

@@ -47,6 +47,7 @@ func metricsThatThereAre(t *testing.T) map[string]bool {
 	s := servertest.Start(t, servertest.Options{Args: []string{
 		"--tls-cert", authority.CertFile(dir, "server"), "--tls-key", authority.KeyFile(dir, "server"),
 		"--tls-listen", testkit.MustFreeAddr(t), "--kafka-listen", kafka, "--backup-to", t.TempDir(),
+		"--tier-to", t.TempDir(),
 	}})
 	conn, err := net.Dial("tcp", kafka)
 	testkit.Must(t, err)
@@ -70,6 +71,7 @@ func metricsThatThereAre(t *testing.T) map[string]bool {
 	c.MustDo(t, "POST", "/broker/commit", `{"topic":"small","group":"overtaken","partition":0,"offset":0}`)
 	c.MustDo(t, "POST", "/broker/commit", `{"topic":"small","group":"at-risk","partition":0,"offset":1}`)
 	c.MustDo(t, "POST", "/broker/delete-before", `{"topic":"small","partition":0,"before_offset":1}`)
+	c.MustDo(t, "PUT", "/broker/topics/t/tier", "")
 	c.MustDo(t, "PUT", "/broker/schedules/s", `{"cron":"@daily","topic":"t"}`)
 	c.MustDo(t, "PUT", "/broker/links/l", `{"remote":"r","push":"t","paused":true}`)
 	c.MustDo(t, "POST", "/broker/topics/t/link-open", `{"link":"l","history":"h","partitions":1}`)

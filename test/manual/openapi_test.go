@@ -421,7 +421,8 @@ type documentTest struct {
 func TestOpenAPIDocument(t *testing.T) {
 	t.Parallel()
 	s := servertest.Start(t, servertest.Options{
-		Env: []string{"RF_BEARER_TOKENS=dev:reader@read:writer@write"}, Args: pushFlags(t),
+		Env:  []string{"RF_BEARER_TOKENS=dev:reader@read:writer@write"},
+		Args: append(pushFlags(t), "--tier-to", t.TempDir()),
 	})
 	c := s.Connect(t)
 	d := newDocumentTest(t, c)
@@ -436,6 +437,7 @@ func TestOpenAPIDocument(t *testing.T) {
 	d.schedules(s)
 	d.links()
 	d.moves()
+	d.tiers()
 	d.queues(s)
 	d.push()
 	d.backup()
@@ -864,6 +866,8 @@ var clusterOnly = []string{
 	"HistoryPeriod.quota", "HistoryPeriod.steal", ".findings[].advice", // these depend on the host
 	"} 200.cluster", "Shown.cluster", // these share their schemas with the items of lists
 	".deleted_topics", // this takes a read that is held up, as in package api
+	"TierStatus.reason", "TierStatus.late", "TierStatus.at_risk", "TierStatus.skipped_at_ms", "TierStatus.missing",
+	"TierStatus.unknown",
 }
 
 // oddSource has a number that no sum holds, and a time that is none.
