@@ -53,7 +53,7 @@ func (s *session) nextArgument(args []string) string {
 		return "GROUP"
 	}
 	if i, all := slices.Index(flags.Args(), cursor), strings.Fields(c.args); i >= 0 && i < len(all) {
-		name, _, _ := strings.Cut(all[i], "|")
+		name, _, _ := strings.Cut(strings.TrimPrefix(all[i], "["), "|")
 		return name
 	}
 	return ""

@@ -30,7 +30,8 @@ func (s *session) table(head string, rows []string) error {
 		fmt.Fprintln(w, strings.Join(cells, "\t"))
 	}
 	err := w.Flush()
-	if err == nil && len(rows) > 0 && slices.Contains(columns, "BYTES") { // Only topics and partitions have it.
+	ofMessages := slices.Contains(columns, "BYTES") && !slices.Contains(columns, "FILES")
+	if err == nil && len(rows) > 0 && ofMessages {
 		s.explain("Sizes are before compression, so the disk may hold less.")
 	}
 	return err

@@ -42,6 +42,10 @@ var topicCommands = []command{
 		name: "topic compact", args: "TOPIC", count: [2]int{1, 1}, build: topicCompact,
 		help: "Keep only the newest message of each key in a topic",
 	},
+	{
+		name: "topic tier", args: "[TOPIC|PATTERN]", count: [2]int{0, 1}, build: topicTier, notes: tierNotes,
+		help: "Upload a topic's messages to a bucket as Parquet files, or show how that is going",
+	},
 }
 
 // topic is the server's description of a topic.
@@ -54,6 +58,7 @@ type topic struct {
 	Compact    bool   `json:"compact"`
 	Retain     string `json:"retain"`
 	Closed     string `json:"closed"`
+	Tiered     *bool  `json:"tiered"`
 	List       []struct {
 		Partition uint32 `json:"partition"`
 		Earliest  uint64 `json:"earliest_offset"`
@@ -128,6 +133,9 @@ func topicDescribe(*pflag.FlagSet) func(*session, []string) error {
 		fmt.Fprintf(s.Out, "%s: %s, %d partitions, %s\n", t.Name, t.Mode, t.Partitions, limits)
 		if t.Closed != "" {
 			fmt.Fprintf(s.Out, "It is closed, because it %s.\n", t.Closed)
+		}
+		if t.Tiered != nil {
+			s.describeTier(t.Name)
 		}
 		var rows []string
 		for _, p := range t.List {

@@ -1,0 +1,175 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+)
+
+const tierNotes = `Without a name, it lists the tiered topics and patterns. With only a name, it turns tiering on,
+and changes nothing if it is on already. A pattern has a star, as in 'orders.*', and covers future
+topics too. The server needs --tier-to.
+
+After a restore, use --resume only when the original server no longer runs.
+`
+
+var tierViews = []view{
+	{"tiers", "topic state deleted upload_ms files bytes lag_messages lag_ms skipped_messages location reason"},
+	{"patterns", "pattern upload_ms"},
+}
+
+func tierPath(name string) string { return "/broker/topics/" + segment(name) + "/tier" }
+
+func topicTier(f *pflag.FlagSet) func(*session, []string) error {
+	upload := ageFlag(f, "upload", "upload a message at the latest after this long (at first an hour)")
+	off := f.Bool("off", false, "stop uploading; the files stay until their messages are deleted")
+	status := f.Bool("status", false, "show the state, the lag and where the files are")
+	resume := f.Bool("resume", false, "write to the store again, after a restore or a change of the store")
+	prune := f.Bool("prune", false, "delete the files that --status calls unknown")
+	listAll := listing{view: tierViews[0], whole: true}.build(f)
+	return func(s *session, args []string) error {
+		var given []string
+		for _, name := range []string{"upload", "off", "status", "resume", "prune", "all-clusters"} {
+			if flag := f.Lookup(name); flag.Changed && flag.Value.String() != "false" {
+				given = append(given, "--"+name)
+			}
+		}
+		everywhere, _ := f.GetBool("all-clusters")
+		switch {
+		case len(given) > 1:
+			return usagef("%s and %s are mutually exclusive", given[0], given[1])
+		case everywhere && len(args) > 0:
+			return usagef("--all-clusters lists all topics, so it takes no name")
+		case everywhere:
+			return listAll(s, nil)
+		case len(args) == 0 && (len(given) == 0 || *status):
+			return s.listTiers(nil)
+		case len(args) == 0:
+			return usagef("%s needs a topic or a pattern", given[0])
+		case *status && strings.Contains(args[0], "*"):
+			return s.listTiers(url.Values{"pattern": args})
+		case *status:
+			return s.showTier(args[0])
+		case *off:
+			return s.printAnswer(call{method: http.MethodDelete, path: tierPath(args[0]), repeat: true})
+		case *resume:
+			return s.printAnswer(call{method: http.MethodPost, path: tierPath(args[0]) + "/resume", repeat: true})
+		case *prune:
+			return s.printAnswer(call{method: http.MethodPost, path: tierPath(args[0]) + "/prune"})
+		case len(given) == 0 && f.Changed("off"):
+			// --off=false is how a script says "on".
+		case len(given) == 0 && (f.Changed("status") || f.Changed("resume") || f.Changed("prune")):
+			return usagef("nothing to do; to turn tiering on, give only the name")
+		}
+		q := call{method: http.MethodPut, path: tierPath(args[0]), repeat: true}
+		if f.Changed("upload") {
+			q.body, _ = json.Marshal(map[string]int64{"upload_ms": upload.Milliseconds()}) // A number cannot fail.
+		}
+		return s.printAnswer(q)
+	}
+}
+
+func (s *session) listTiers(query url.Values) error {
+	body, _, err := s.client.do(s.ctx, getCall("/broker/tiers", query))
+	if err != nil {
+		return err
+	}
+	if err = s.showAnswer(body, tierViews...); err == nil && query == nil {
+		s.sayCluster(nil, "--all-clusters lists the topics of all")
+	}
+	return err
+}
+
+// tierStatus is the server's account of a topic's tiering.
+type tierStatus struct {
+	Topic, State, Reason, Pattern, Location string
+
+	UploadMs     int64  `json:"upload_ms"`
+	Files        uint64 `json:"files"`
+	Bytes        uint64 `json:"bytes"`
+	LagMessages  uint64 `json:"lag_messages"`
+	LagMs        int64  `json:"lag_ms"`
+	Skipped      uint64 `json:"skipped_messages"`
+	LastUploadMs int64  `json:"last_upload_ms"`
+	Partitions   []struct {
+		Partition uint32 `json:"partition"`
+		Uploaded  uint64 `json:"uploaded_offset"`
+		Next      uint64 `json:"next_offset"`
+	} `json:"partitions"`
+
+	MissingFiles uint64 `json:"missing_files"`
+	UnknownFiles uint64 `json:"unknown_files"`
+	Unknown      []string
+	Missing      []struct {
+		Name    string
+		Offsets []struct {
+			Partition uint32
+			First     uint64 `json:"first_offset"`
+			Next      uint64 `json:"next_offset"`
+		}
+	}
+}
+
+func (t *tierStatus) state() string {
+	if t.Reason == "" {
+		return t.State
+	}
+	return t.State + " (" + printable(t.Reason) + ")"
+}
+
+func (s *session) showTier(name string) error {
+	var t tierStatus
+	if done, err := s.get(tierPath(name), nil, &t); done || err != nil {
+		return err
+	}
+	fact := func(shown bool, label, format string, args ...any) {
+		if shown {
+			fmt.Fprintf(s.Out, "%-12s %s\n", label+":", fmt.Sprintf(format, args...))
+		}
+	}
+	on := t.State != "off" && t.State != "unsupported"
+	fact(true, "State", "%s", t.state())
+	fact(t.Pattern != "", "Pattern", "%s", t.Pattern)
+	fact(on, "Uploads", "within %s", readableMs(t.UploadMs))
+	fact(t.Location != "", "Location", "%s", printable(t.Location))
+	fact(on || t.Files > 0, "Files", "%d, with %s", t.Files, readableSize(float64(t.Bytes)))
+	fact(t.LastUploadMs > 0, "Last upload", "%s", time.UnixMilli(t.LastUploadMs).UTC().Format(time.RFC3339))
+	fact(on && t.LagMessages == 0, "Waiting", "nothing")
+	fact(on && t.LagMessages > 0, "Waiting", "%d, the oldest for %s", t.LagMessages, readableMs(t.LagMs))
+	fact(t.Skipped > 0, "Skipped", "%d, deleted before their upload", t.Skipped)
+	fact(t.MissingFiles > 0, "Missing", "%d", t.MissingFiles)
+	for _, f := range t.Missing {
+		fmt.Fprintf(s.Out, "  %s\n", printable(f.Name))
+		for _, r := range f.Offsets {
+			fmt.Fprintf(s.Out, "    partition %d, offsets %d to %d\n", r.Partition, r.First, r.Next-1)
+		}
+	}
+	fact(t.UnknownFiles > 0, "Unknown", "%d, which --prune deletes", t.UnknownFiles)
+	for _, name := range t.Unknown {
+		fmt.Fprintf(s.Out, "  %s\n", printable(name))
+	}
+	if len(t.Partitions) == 0 || (!on && t.Files == 0) {
+		return nil
+	}
+	var rows []string
+	for _, p := range t.Partitions {
+		rows = append(rows, fmt.Sprintf("%d\t%d\t%d", p.Partition, p.Uploaded, p.Next))
+	}
+	return s.table("PARTITION\tUPLOADED\tNEXT", rows)
+}
+
+// describeTier adds a line to a topic's description. Only the leader knows more than that there is tiering, and the
+// description must not fail or wait for want of one.
+func (s *session) describeTier(name string) {
+	var t tierStatus
+	if err := s.client.fetch(s.ctx, call{method: http.MethodGet, path: tierPath(name)}, &t); err != nil {
+		fmt.Fprintf(s.Out, "Tiering: its state is unknown: %v\n", err)
+		return
+	}
+	fmt.Fprintf(s.Out, "Tiering: %s, files %d, waiting messages %d\n", t.state(), t.Files, t.LagMessages)
+}
