@@ -70,6 +70,21 @@ groups:
           summary: "The backup of {{ $labels.instance }} is not keeping up"
           description: A lost disk would lose everything since. The server's log says why, unless the upload is just slow.
 
+      - alert: AyderTieringLate
+        expr: max by (member_of, topic) (ayder_tier_late) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The uploads of {{ $labels.topic }} are late"
+          description: Retention does not wait for them. The command ayder doctor gives the reason.
+
+      - alert: AyderTieringSkippedMessages
+        expr: delta(max by (member_of, topic) (ayder_tier_skipped_messages_total)[1h:1m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Messages of {{ $labels.topic }} were deleted before their upload"
+          description: The files lack them for good. Keep messages longer, or find out with ayder doctor why uploads were late.
+
       - alert: AyderReplicaLags
         expr: ramforge_ha_lag > 10000
         for: 1m

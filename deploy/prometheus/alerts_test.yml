@@ -453,6 +453,31 @@ tests:
               summary: The backup of old is not keeping up
               description: A lost disk would lose everything since. The server's log says why, unless the upload is just slow.
 
+  - name: tiering is late, and then skips messages under a new leader
+    interval: 1m
+    input_series:
+      - {series: 'ayder_tier_late{instance="a",topic="orders"}', values: '1x30'}
+      - {series: 'ayder_tier_late{instance="a",topic="clicks"}', values: '0x30'}
+      - {series: 'ayder_tier_skipped_messages_total{instance="a",topic="orders"}', values: '0x10 stale'}
+      - {series: 'ayder_tier_skipped_messages_total{instance="b",topic="orders"}', values: '_x11 7x120'}
+      - {series: 'ayder_tier_skipped_messages_total{instance="a",topic="clicks"}', values: '3x120'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: AyderTieringLate
+        exp_alerts:
+          - exp_labels: {severity: warning, topic: orders}
+            exp_annotations:
+              summary: The uploads of orders are late
+              description: Retention does not wait for them. The command ayder doctor gives the reason.
+      - eval_time: 20m
+        alertname: AyderTieringSkippedMessages
+        exp_alerts:
+          - exp_labels: {severity: warning, topic: orders}
+            exp_annotations:
+              summary: Messages of orders were deleted before their upload
+              description: The files lack them for good. Keep messages longer, or find out with ayder doctor why uploads were late.
+      - {eval_time: 90m, alertname: AyderTieringSkippedMessages, exp_alerts: []}
+
   - name: full memory
     interval: 1m
     input_series:

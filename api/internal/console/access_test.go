@@ -31,7 +31,10 @@ var views = []view{
 	{"#/messages/orders", "customer-7", []string{"Send again"}},
 	{"#/messages/orders?start=time&in=field&name=order", "customer-7", nil},
 	{"#/topics", "orders", []string{"Create a topic"}},
-	{"#/topics/orders", "billing", []string{"Add partitions", "Change retention", "Delete old messages", "Delete"}},
+	{
+		"#/topics/orders", "billing",
+		[]string{"Add partitions", "Change retention", "Change tiering", "Delete old messages", "Delete"},
+	},
 	{"#/groups", "billing", nil},
 	{"#/groups/billing", "worker-1", []string{"Reset offsets"}},
 	{"#/queues", "jobs/mail", nil},

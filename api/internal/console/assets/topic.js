@@ -8,13 +8,14 @@ import { button, crumb, head, linkButton, panel, Tile, tileRow } from './parts.j
 import { useTopic } from './names.js';
 import { groupTable, worstGroups } from './lag.js';
 import { changeRetention, deleteOld, queuesOf, retentionOf } from './retention.js';
+import { changeTiering, Tiering, tieringOf } from './tiering.js';
 import { bytes, count, duration, plural, sum, uncompressed } from './format.js';
 
 export async function showTopic({ main, signal, say }, name) {
   const notice = new Notice(), closed = h('p', { class: 'notice info', hidden: true });
   const tiles = { messages: new Tile('Messages'), size: new Tile('Size'), groups: new Tile('Groups') };
   const partitions = partitionTable(name), groups = groupTable('Groups that read it', 'No group reads this topic.');
-  const told = { partitions: h('p'), retention: h('p'), compaction: h('p') };
+  const told = { partitions: h('p'), retention: h('p'), compaction: h('p'), tiering: h('p') }, tiering = new Tiering();
   // A dialog asks the server before it opens. It gets the signal so that it never opens over another view.
   const change = (dialog) => async () => {
     try {
@@ -35,9 +36,10 @@ export async function showTopic({ main, signal, say }, name) {
       setting('Partitions', told.partitions, button('Add partitions', change(grow))),
       setting('Retention', told.retention, button('Change retention', change(changeRetention))),
       setting('Compaction', told.compaction, button('Change compaction', change(compact))),
+      setting('Tiering', told.tiering, button('Change tiering', change(changeTiering))),
       setting('Old messages', h('p', {}, 'Delete everything before a time or an offset.'), button('Delete old messages', change(deleteOld), 'danger')),
       setting('The whole topic', h('p', {}, 'Delete it, with its messages and committed offsets.'), button('Delete', change((topic) => remove(topic, signal, say)), 'danger')))),
-    panel('Groups that read it', groups.node), panel('Partitions', partitions.node));
+    tiering.node, panel('Groups that read it', groups.node), panel('Partitions', partitions.node));
 
   const describe = () => get(address`/broker/topics/${name}`, { signal });
   async function refresh() {
@@ -52,8 +54,10 @@ export async function showTopic({ main, signal, say }, name) {
     text(told.partitions, `Up to ${plural(list.length, 'member')} of a group can share the work.`);
     text(told.retention, retentionOf(topic));
     text(told.compaction, topic.compact ? `The newest message of each key is kept, and a tombstone for ${duration(topic.compaction.tombstone_ms)}. Counts and sizes include what was removed.` : 'Off: a message does not replace others.');
+    text(told.tiering, tieringOf(topic));
     partitions.update(list);
     groups.update(readers.groups);
+    await tiering.update(topic, signal);
   }
   poll(signal, notice, refresh);
 }
@@ -92,14 +96,15 @@ async function compact({ topic, compact: on }) {
   return done && `${topic} is ${on ? 'no longer' : 'now'} compacted.`;
 }
 
-async function remove({ topic, partition_list: list }, signal, say) {
+async function remove({ topic, tiered, partition_list: list }, signal, say) {
   const [{ total, groups }, queues] = await Promise.all([worstGroups({ topic, limit: 5 }, signal), queuesOf(topic, signal)]);
   const names = groups.map((g) => g.group).join(', ') + (total > groups.length ? ', …' : '');
   const gone = await confirm({
     title: 'Delete this topic?', name: topic, action: 'Delete the topic',
     text: `${plural(sum(list, (p) => p.messages), 'message')} (${uncompressed(sum(list, (p) => p.bytes))}) will be permanently deleted${
       total ? `, and so will the offsets of ${plural(total, 'group')} in it: ${names}` : ''}. A pipeline that uses the topic will fail.`
-      + (queues.length ? ` Its queues are deleted too: ${queues.map((q) => q.group).join(', ')}.` : ''),
+      + (queues.length ? ` Its queues are deleted too: ${queues.map((q) => q.group).join(', ')}.` : '')
+      + (tiered === undefined ? '' : ' Its uploaded files are deleted later, after the server’s --tier-keep-deleted.'),
     submit: () => call('DELETE', address`/broker/topics/${topic}`),
   });
   if (!gone) return;

@@ -1,0 +1,32 @@
+package console_test
+
+import (
+	"testing"
+
+	"ayder/server/servertest"
+)
+
+func TestTieringInTheConsole(t *testing.T) {
+	p, dir := newTab(t), t.TempDir()
+	s := servertest.Start(t, servertest.Options{Env: tokens, Args: []string{"--tier-to", dir}})
+	post(t, s, "/broker/topics/orders/produce?partition=0", "v")
+	p.open(s.Addr, "dev", "#/topics/orders")
+	p.sees("Off: messages are not uploaded.")
+
+	p.press("Change tiering")
+	p.fill("Upload within (minutes)", "90")
+	p.sees("unencrypted")
+	p.press("Start")
+	p.sees("orders is now tiered.")
+	p.sees("1 message, the oldest for")
+	p.sees(dir + "/orders/")
+
+	s.Connect(t).MustDo(t, "PUT", "/broker/topics/orders/tier", `{"upload_ms":1}`)
+	p.sees("1, with")
+	p.press("Change tiering")
+	p.sees("The files stay")
+	p.press("Stop")
+	p.sees("Off: messages are not uploaded.")
+	p.sees(dir + "/orders/")
+	p.mustBeClean()
+}
