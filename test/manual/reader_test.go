@@ -243,6 +243,10 @@ func (r *pageReader) follow(steps []*step, then func(context.Context)) {
 
 // do does one step. A block that starts servers is taken line by line, any other in one piece.
 func (r *pageReader) do(ctx context.Context, s *step) {
+	if importsParquetReader.MatchString(s.script) {
+		r.readParquet(ctx, s)
+		return
+	}
 	for _, optional := range []string{"python3", "wrk2"} {
 		if _, err := exec.LookPath(optional); err != nil && strings.HasPrefix(s.script, optional+" ") {
 			r.t.Logf("%s:%d is skipped: %v", s.page, s.line, err)
@@ -277,6 +281,21 @@ func (r *pageReader) do(ctx context.Context, s *step) {
 			r.ask(ctx, s, strings.Join(lines[i:end], "\n"))
 			i = end - 1
 		}
+	}
+}
+
+var importsParquetReader = regexp.MustCompile(`(?m)^import (duckdb|pyarrow)`)
+
+// readParquet runs a script with the Python of install_parquet in .ci/tools.sh. Its numbers must be as shown, too.
+func (r *pageReader) readParquet(ctx context.Context, s *step) {
+	bin, _ := filepath.Abs(filepath.Join(root, "bin/parquet/bin"))
+	if _, err := os.Stat(bin); err != nil {
+		r.t.Logf("%s:%d is skipped: %v", s.page, s.line, err)
+		return
+	}
+	r.ask(ctx, s, fmt.Sprintf("PATH=%q:$PATH\n%s", bin, s.script))
+	if !*rewrite && strings.TrimSpace(s.got) != s.answer {
+		r.t.Errorf("%s:%d: got %s", s.page, s.line, s.got)
 	}
 }
 
@@ -335,7 +354,7 @@ func (n *served) listens(ctx context.Context, addr string) bool {
 // answer counts.
 func (r *pageReader) ask(ctx context.Context, s *step, script string) {
 	asks := strings.Contains(script, "curl ") || strings.Contains(script, "produce.sh") ||
-		strings.Contains(script, "bin/ayder cluster ")
+		strings.Contains(script, "bin/ayder cluster ") || strings.HasSuffix(script, " --status")
 	changes := strings.Contains(script, " --data") || strings.Contains(script, " -X ")
 	var fault string
 	testkit.Within(testkit.HangGuard, func() bool {
