@@ -35,6 +35,8 @@ var tables = sync.Pool{New: func() any { return new(table) }}
 
 func load(b []byte, at int) uint64 { return binary.LittleEndian.Uint64(b[at : at+8 : len(b)]) }
 
+func load32(b []byte, at int) uint32 { return binary.LittleEndian.Uint32(b[at : at+4 : len(b)]) }
+
 // hash takes six bytes. Shorter matches save little, and displace better ones.
 func hash(word uint64) uint64 { return word << 16 * 0x9e3779b185ebca87 >> (64 - tableBits) }
 
@@ -59,18 +61,31 @@ func Encode(dst, src []byte) []byte {
 }
 
 // nextMatch finds four bytes that repeat earlier ones, or returns no distance. Its steps grow, to pass quickly over
-// what does not compress.
+// what does not compress. They grow slowly, because later messages repeat parts of a block's first, which is all new.
 func (seen *table) nextMatch(src []byte, from int) (at, distance int) {
-	for at = from; at+8 <= len(src); at += 1 + (at-from)>>4 {
+	for at = from; at+8 <= len(src); at += 3 + (at-from)>>6 {
 		word := load(src, at)
-		slot := &seen[hash(word)]
-		distance = int(uint16(at) - *slot)
-		*slot = uint16(at)
-		if uint32(load(src, at-distance)) == uint32(word) && distance != 0 {
-			return at, distance
+		toA := seen.replace(word, at) // Three at a time, so that their loads overlap.
+		toB := seen.replace(word>>8, at+1)
+		toC := seen.replace(word>>16, at+2)
+		switch {
+		case load32(src, at-toA) == uint32(word) && toA != 0:
+			return at, toA
+		case load32(src, at+1-toB) == uint32(word>>8) && toB != 0:
+			return at + 1, toB
+		case load32(src, at+2-toC) == uint32(word>>16) && toC != 0:
+			return at + 2, toC
 		}
 	}
 	return 0, 0
+}
+
+// replace notes where a word is, and returns the distance to the last one with its hash.
+func (seen *table) replace(word uint64, at int) int {
+	slot := &seen[hash(word)]
+	distance := uint16(at) - *slot
+	*slot = uint16(at)
+	return int(distance)
 }
 
 // matchEnd returns where src stops repeating what is so far before it. It leaves the last few bytes alone.
@@ -108,7 +123,38 @@ func appendCopy(dst []byte, distance, size int) []byte {
 }
 
 // Decode expands a block of at most limit bytes. It overwrites buf if that has the capacity.
-func Decode(buf, block []byte, limit int) ([]byte, error) { return DecodeWith(nil, buf, block, limit) }
+func Decode(buf, block []byte, limit int) ([]byte, error) {
+	return DecodeWith(decodeShort, buf, block, limit)
+}
+
+// moveBytes are moved for each short element, whatever its size, which is faster than a call of copy.
+const moveBytes = 64
+
+// decodeShort is a Shortcut. It stops near either end, and before an element that is invalid or rare: a long literal, a
+// copy of its own output, or one with four bytes of distance.
+func decodeShort(out []byte, at int, src []byte) (_ int, rest []byte) {
+	for len(src) > 1+moveBytes && at+moveBytes <= len(out) {
+		tag := int(src[0])
+		head, size := 3, tag>>2+1
+		distance := int(src[1]) | int(src[2])<<8
+		if tag&3 == copy1 {
+			head, size = 2, tag>>2&7+4
+			distance = tag>>5<<8 | int(src[1])
+		}
+		var from *[moveBytes]byte
+		if tag&3 == literal && size <= 60 {
+			head, from = 1+size, (*[moveBytes]byte)(src[1:])
+		} else if (tag+1)&3 > 1 && size <= distance && distance <= at {
+			from = (*[moveBytes]byte)(out[at-distance:])
+		} else {
+			break
+		}
+		moved := *from
+		*(*[moveBytes]byte)(out[at:]) = moved
+		at, src = at+size, src[head:]
+	}
+	return at, src
+}
 
 // Shortcut decodes any number of valid elements of src to out[at:], but not the last one, and returns where it has
 // stopped in both. It may overwrite the rest of out.
@@ -122,9 +168,7 @@ func DecodeWith(shortcut Shortcut, buf, block []byte, limit int) ([]byte, error)
 	}
 	out, at := slices.Grow(buf[:0], int(whole))[:whole], 0
 	for src := block[n:]; len(src) > 0; {
-		if shortcut != nil {
-			at, src = shortcut(out, at, src)
-		}
+		at, src = shortcut(out, at, src)
 		head, size, distance := element(src)
 		if head == 0 || size > len(out)-at || distance > at {
 			return nil, ErrCorrupt
