@@ -13,7 +13,12 @@ const (
 	lateFactor = 2 // times the fastest round trip: batches wait for each other at the server
 	slowFactor = 4 // times the fastest: more than a new connection's handshakes explain
 
-	turnMin       = time.Millisecond // between batches that are not full, so that a near server gets large ones
+	// Batches that are not full are turnMin apart, and that again for each turnBytes of the one before. So a near
+	// server gets large ones, and from a busy producer so large that each partition's share compresses well.
+	turnMin   = time.Millisecond
+	turnBytes = 16 << 10
+	turnsMax  = 4
+
 	untilResponse = time.Duration(math.MaxInt64)
 )
 
@@ -54,7 +59,8 @@ func (p *pipelining) delay(now time.Time, ahead int, oldestSentAt time.Time, byt
 	if ahead >= limit {
 		return untilResponse
 	}
-	turn := max(turnMin, p.roundTrip/time.Duration(p.inFlightMax))
+	turns := time.Duration(min(1+bytesBefore/turnBytes, turnsMax))
+	turn := max(turns*turnMin, p.roundTrip/time.Duration(p.inFlightMax))
 	return max(p.sentAt.Add(turn).Sub(now), 0)
 }
 

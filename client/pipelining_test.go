@@ -189,6 +189,19 @@ func TestANearServerGetsLargeBatches(t *testing.T) {
 			t.Errorf("%d batches in 100 ms", n)
 		}
 	})
+	// 30 MB a second. Its batches would leave every millisecond, with one or two messages for each of 16 partitions.
+	var busy uplink
+	busy.run(t, 4*time.Millisecond, func(t *testing.T, c *Client) {
+		p := c.NewProducer(t.Context(), "t", ProducerOptions{})
+		for range 2000 {
+			mustSucceed(t, p.Send(t.Context(), Message{Value: make([]byte, 1500)}))
+			time.Sleep(time.Millisecond / 20)
+		}
+		mustSucceed(t, p.Close(t.Context()))
+		if n := busy.batches.Load(); n > 35 {
+			t.Errorf("%d batches of a busy producer in 100 ms", n)
+		}
+	})
 }
 
 // The round trip grows, as after a failover to a distant node.

@@ -10,7 +10,9 @@ IN_FLIGHT_FIRST = 3  # So many batches that are not full may leave until a round
 IN_FLIGHT_LATE = 2  # and so many while the oldest is late.
 LATE_FACTOR = 2  # Above this multiple of the fastest round trip, batches wait for each other at the server.
 SLOW_FACTOR = 4  # This one is more than a new connection's handshakes explain.
-TURN_SECONDS_MIN = 0.001  # Batches that are not full are this far apart, so that a near server gets large ones.
+TURN_SECONDS_MIN = 0.001  # Batches that are not full are this far apart, so that a near server gets large ones,
+TURN_BYTES = 16 << 10  # and that again for so many bytes of the one before, so that a busy producer's compress well,
+TURNS_MAX = 4  # up to so many times.
 
 
 class Pipelining:
@@ -38,7 +40,8 @@ class Pipelining:
                 limit = min(limit, IN_FLIGHT_LATE)
         if ahead >= limit:
             return math.inf
-        turn = max(TURN_SECONDS_MIN, self._round_trip / self._in_flight_max)
+        turns = min(1 + bytes_before // TURN_BYTES, TURNS_MAX)
+        turn = max(turns * TURN_SECONDS_MIN, self._round_trip / self._in_flight_max)
         return max(self._sent_at + turn - now, 0)
 
     def ends_burst(self, bytes_before: int) -> bool:

@@ -8,6 +8,9 @@ const lateFactor = 2;
 const slowFactor = 4;
 /** Batches that are not full are at least this far apart, so that a near server gets large ones. */
 const turnMsMin = 1;
+/** They are that much further apart for so many bytes of the one before, so that a busy producer's compress well. */
+const turnBytes = 16 << 10;
+const turnsMax = 4;
 
 /**
  * Decides how many of a producer's batches may be in flight, and when one that is not full may leave. It affects only
@@ -48,7 +51,7 @@ export class Pipelining {
       if (!this.#fastestMs) limit = Math.min(limit, inFlightFirst);
       else if (now - oldestSentAt > lateFactor * this.#fastestMs) limit = Math.min(limit, inFlightLate);
     }
-    return ahead >= limit ? Infinity : Math.max(this.#sentAt + this.turnMs - now, 0);
+    return ahead >= limit ? Infinity : Math.max(this.#sentAt + this.turnMs(bytesBefore) - now, 0);
   }
 
   /** Tells whether a batch follows a large one. Holding it back would add a round trip to the whole burst. */
@@ -56,9 +59,10 @@ export class Pipelining {
     return bytesBefore > this.batchBytes / 2;
   }
 
-  /** Batches that are not full are this far apart. */
-  get turnMs(): number {
-    return Math.max(turnMsMin, this.#roundTripMs / this.inFlightMax);
+  /** Returns how long after the one before it a batch that is not full may leave. */
+  turnMs(bytesBefore: number): number {
+    const turns = Math.min(1 + Math.floor(bytesBefore / turnBytes), turnsMax);
+    return Math.max(turns * turnMsMin, this.#roundTripMs / this.inFlightMax);
   }
 
   /** After so long without any response, the pipeline counts as failed. */

@@ -187,7 +187,7 @@ export class Window {
     const [oldest = before] = this.#batches;
     let delayMs = this.#policy.delayMs(performance.now(), this.#batches.length - 1, oldest.leftAt, before.bytes);
     if (delayMs === Infinity) return true;
-    if (this.listener.hasMore()) delayMs = this.#policy.turnMs;
+    if (this.listener.hasMore()) delayMs = this.#policy.turnMs(before.bytes);
     // A timer counts whole milliseconds. If it is a little early, another would be much too late.
     else if (isTurn) delayMs = 0;
     if (delayMs > 0) this.#turn = setTimeout(() => this.#sendAllowed(true), delayMs);
