@@ -200,7 +200,7 @@ func (a *ack) response(o broker.Outcome, at int64) reply {
 	r := a.render(o, at)
 	r.batch = a.batch(o)
 	if a.flags&offersBinary != 0 {
-		r.header = binaryOffer
+		r.header = a.offers()
 	}
 	return r
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/klauspost/compress/snappy"
 
 	"ayder/internal/binarypage"
+	"ayder/internal/record"
+	"ayder/internal/recordbatch"
 )
 
 const batchPath = envelopesPath + "&format=batch"
@@ -18,6 +20,17 @@ func binaryBatch(values ...string) string {
 	for _, v := range values {
 		b.Add(&binarypage.Message{Value: []byte(v), Flags: binarypage.NoTime})
 	}
+	return string(b.Bytes())
+}
+
+// compressedBatch has one compressed row.
+func compressedBatch(values ...string) string {
+	c, _ := recordbatch.Compress(recordbatch.Snappy, len(values), func(i int) *record.Record {
+		return &record.Record{Value: []byte(values[i])}
+	})
+	e := binarypage.StoredExtra{Count: uint32(c.Count), Size: uint32(c.EncodedBytes), Codec: binarypage.SnappyCodec}
+	var b binarypage.Batch
+	b.Add(&binarypage.Message{Value: c.Data, Extra: e.AppendTo(nil), Flags: binarypage.IsStored | binarypage.NoTime})
 	return string(b.Bytes())
 }
 
@@ -53,6 +66,8 @@ func TestABadBinaryBatchStoresNothing(t *testing.T) {
 	const limit = 128 << 10
 	f := newFixture(t, "auto", func(o *settings) { o.HTTP.BodyMax = limit })
 	good, largest := binaryBatch("a", "b"), strings.Repeat("v", limit)
+	// Its first record claims a header.
+	badRow := strings.Replace(compressedBatch("first", largest[:9000]), "first\x00", "first\x02", 1)
 	for name, c := range map[string]struct {
 		path, block string
 		status      int
@@ -68,6 +83,8 @@ func TestABadBinaryBatchStoresNothing(t *testing.T) {
 		"a false size": {batchPath, "\xff\xff\xff\x7f\x00v", 400, "bad_gzip"},
 		"two messages": {batchPath, snappyBlock(binaryBatch("a", largest)), 413, "body_too_large"},
 		"one message":  {batchPath, snappyBlock(binaryBatch(largest + "v")), 413, "body_too_large"},
+		"a large row":  {batchPath, snappyBlock(compressedBatch("a", largest)), 413, "body_too_large"},
+		"a bad row":    {batchPath, snappyBlock(badRow), 400, "bad_ndjson"},
 		"a bomb":       {batchPath, snappyBlock(strings.Repeat(largest, 9)), 413, "body_too_large"},
 	} {
 		f.refused("POST", c.path, c.block, "Content-Encoding", "snappy").want(t, name, c.status, c.code, "")
@@ -92,5 +109,20 @@ func TestABinaryBatchUsesNoMoreQuotaThanItsLines(t *testing.T) {
 				t.Errorf("%d messages in %s: a wait of %d s, and %d s as lines", count, coding, after, most)
 			}
 		}
+	}
+}
+
+func TestACompressedRowUsesTheQuotaOfItsMessages(t *testing.T) {
+	values := slices.Repeat([]string{strings.Repeat("v", 100)}, 200)
+	var waits []int
+	for _, body := range []string{binaryBatch(values...), compressedBatch(values...)} {
+		f, app := limited(t, "bytes=1/s")
+		f.expect(200, "POST", batchPath, body, app...)
+		_, _, header := f.raw("POST", batchPath, body, app...)
+		after, _ := strconv.Atoi(header.Get("Retry-After"))
+		waits = append(waits, after)
+	}
+	if waits[0] < 20_000 || waits[1] < waits[0]*49/50 || waits[1] > waits[0]*51/50 {
+		t.Errorf("waits of %d s without compression and with it", waits)
 	}
 }

@@ -76,6 +76,7 @@ type meta struct {
 	bodySize  uint32
 	age       readAge // of the follower, when it read
 	route     uint16
+	offered   uint16 // the partitions for which its producer may compress rows; 0: it may not
 	flags     metaFlags
 	queued    slow.Wait // what it last waited for before it started
 	origin    uint8     // which of the configured origins it comes from (cors.go)

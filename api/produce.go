@@ -70,16 +70,22 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 		return l.moveOnly(x)
 	case x.args.converts():
 		return l.convert(x)
-	case len(x.body) > inlineLinesBytes:
+	case x.isLarge():
 		var plan *compressedLines
 		if x.args.sender == nil { // No keys remain to be found, so one job does both.
 			plan = l.planCompression(x)
 		}
 		return l.prepare(x, func(k detachedRequest) (err error) {
-			if k.lines, err = l.readLines(k.body, envelope, binary); err == nil && plan != nil {
-				plan.compress(k)
+			if k.lines, err = l.readLines(k.body, envelope, binary); err != nil {
+				return err
 			}
-			return err
+			k.chargeCompressedRows()
+			if plan != nil {
+				plan.compress(k)
+			} else {
+				k.lines.ExpandAll()
+			}
+			return nil
 		})
 	case l.awaitEnvelopeMemory(x):
 		return reply{later: true}, nil
@@ -108,6 +114,7 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 	if c := x.compressed; c != nil && !bytes.Equal(c.defaults.Headers, m.Headers) { // see keepsTrace
 		c.drop()
 	}
+	l.offerCompressedRows(x, m)
 	size, err := l.server.storedBytes(x)
 	if err != nil {
 		return reply{}, err

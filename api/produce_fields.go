@@ -45,7 +45,7 @@ func (l *loop) takeKeys(x *exchange) (reply, error) {
 	}
 	if x.keys == nil {
 		found := s.keysInHead(x)
-		if s.readsBody() && (len(x.lines.Text(x.body)) > inlineLinesBytes || x.lines.Count > inlineLinesMax) {
+		if s.readsBody() && (x.lines.Size(x.body) > inlineLinesBytes || x.lines.Count > inlineLinesMax) {
 			// The envelopes of short lines take many times the body, so they are reserved before they are made.
 			if x.lines.Count <= splitMessagesMax && !l.reserveUpload(x, x.bodyBytesWith(x.lines.Count)) {
 				return reply{}, errUploads
@@ -122,7 +122,7 @@ func (f *foundKeys) complete(s *senderArgs, x *exchange) error {
 func (f *foundKeys) readLines(s *senderArgs, lines *ndjson.Lines, body []byte) {
 	lines.Wrap(body)
 	for i := range lines.Envelopes {
-		m := &lines.Envelopes[i]
+		m := lines.Whole(i)
 		if s.key.isInBody() && !m.HasKey {
 			m.Key = f.asKey(s.key.findInBody(m.Value), 1)
 			m.HasKey = m.Key != nil

@@ -131,7 +131,7 @@ func (r *routedLines) message(i int, to broker.Appender) *record.Record {
 		r.nowMs = to.NowMs()
 	}
 	r.x.args.setTimes(r.defaults, to)
-	r.current = r.x.lines.Envelopes[i]
+	r.current = *r.x.lines.Whole(i)
 	return ndjson.Complete(&r.current, r.defaults, r.nowMs, !r.x.args.has(pTime))
 }
 

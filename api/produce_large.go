@@ -40,7 +40,7 @@ func (s *Server) bodyMax(req *httpparse.Request) int64 {
 func (s *Server) storedBytes(x *exchange) (int, error) {
 	limits := &s.options.HTTP
 	if int64(len(x.body)) <= limits.BodyMax || !x.args.envelope {
-		return max(len(x.body), len(x.lines.Converted)), nil
+		return max(len(x.body), x.lines.Size(x.body)), nil
 	}
 	m := &x.lines.Envelopes[0] // package ndjson has refused several
 	size := len(m.Key) + len(m.Headers) + len(m.Value)

@@ -16,7 +16,7 @@ func isNamed(name []byte, lower string) bool {
 // each line. Proxies add the context without the client knowing, so it must not cause a refusal.
 func (x *exchange) keepsTrace(headerBytes int) bool {
 	each := record.RecordHeaderBytes + record.DelayBytes + len(x.args.key) + headerBytes
-	size := max(len(x.body), len(x.lines.Converted)) + x.lines.Count*each
+	size := max(len(x.body), x.lines.Size(x.body)) + x.lines.Count*each
 	return int64(size) <= 2*x.conn.loop.server.options.HTTP.BodyMax || // see FrameBytesMax
 		listHas(x.args.headers, []byte(traceParent)) || listHas(x.args.headers, []byte(traceState))
 }

@@ -200,6 +200,9 @@ func (x *exchange) placeByKey(l *loop, t *engine.Topic, count int, keyOf func(in
 	if !keyed {
 		return slices.Repeat([]uint32{l.choosePartition(x, t)}, count)
 	}
+	if c := x.compressed; c != nil && c.placed != nil && c.partitions == t.Partitions() && !t.Grown() {
+		return c.placed
+	}
 	keys := make([][]byte, count)
 	partitions := make([]uint32, count)
 	size := t.Partitions()

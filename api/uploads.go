@@ -70,6 +70,9 @@ func (x *exchange) bodyBytesWith(n int) int {
 	if n == 0 {
 		return size
 	}
+	if x.lines.HasCompressedRows() {
+		return size + x.lines.Size(x.body) + n*decodedBytes
+	}
 	return size + len(x.body) + n*decodedBytes
 }
 

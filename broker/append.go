@@ -4,19 +4,12 @@ import (
 	"ayder/aof"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/binarypage"
 	"ayder/internal/record"
 )
 
-// PartitionOfKey returns which of n partitions gets the messages with this key. It uses FNV-1a, mixed once more because
-// the result is taken modulo small numbers.
-func PartitionOfKey(key []byte, n uint32) uint32 {
-	h := uint32(2166136261)
-	for _, c := range key {
-		h = (h ^ uint32(c)) * 16777619
-	}
-	h ^= h >> 16
-	return (h * 0x85ebca6b >> 8) % n
-}
+// PartitionOfKey returns which of n partitions gets the messages with this key.
+func PartitionOfKey(key []byte, n uint32) uint32 { return binarypage.PartitionOfKey(key, n) }
 
 // StickyPartition, modulo the partition count, selects the partition for keyless messages. It changes with each batch,
 // because spreading messages within a batch would only shrink its sections and every consumer's page. Each loop starts

@@ -61,6 +61,8 @@ func (b *encodedBatch) add(m *Message) {
 
 func (m *Message) delayMs() int64 { return (m.Delay - 1).Milliseconds() + 1 }
 
+const headerSizesBytes = 6
+
 func appendHeaders(b []byte, headers map[string]string) []byte {
 	names := make([]string, 0, 8)
 	for name := range headers {
@@ -82,17 +84,16 @@ func appendHeaders(b []byte, headers map[string]string) []byte {
 
 // decodeHeaders returns nil if there are none.
 func decodeHeaders(b []byte) (headers map[string]string, ok bool) {
-	const sizesBytes = 6
 	if len(b) > 0 {
 		headers = map[string]string{}
 	}
-	for len(b) >= sizesBytes {
+	for len(b) >= headerSizesBytes {
 		nameSize := uint64(binary.LittleEndian.Uint16(b))
-		end := sizesBytes + nameSize + uint64(binary.LittleEndian.Uint32(b[2:]))
+		end := headerSizesBytes + nameSize + uint64(binary.LittleEndian.Uint32(b[2:]))
 		if end > uint64(len(b)) {
 			break
 		}
-		both := string(b[sizesBytes:end])
+		both := string(b[headerSizesBytes:end])
 		headers[both[:nameSize]], b = both[nameSize:], b[end:]
 	}
 	return headers, len(b) == 0

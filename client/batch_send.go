@@ -22,12 +22,12 @@ const (
 func (c *Client) followBatch(w *watchdog, q *Request, s *server) (*http.Response, error) {
 	// Sizes that overflow a row must not be read back, so the server gets to refuse them.
 	if uint64(len(q.Body)) > math.MaxUint32 {
-		return c.follow(w, q.asBinary(), s)
+		return c.follow(w, q.asBinary(nil), s)
 	}
 	// Tiny messages are shorter as lines, which counts for limits and quotas.
 	possible := s.takesBinary.Load() && len(q.Body) <= q.batch.lineBytes
 	if c.chooseBinary(q, possible, !q.repeatable() || c.options.RetryFor == 0) {
-		return c.follow(w, q.asBinary(), s)
+		return c.followBinary(w, q, s)
 	}
 	lines := *q
 	lines.Body = q.batch.lines()
@@ -38,12 +38,26 @@ func (c *Client) followBatch(w *watchdog, q *Request, s *server) (*http.Response
 	return resp, err
 }
 
-func (q *Request) asBinary() *Request {
+func (c *Client) followBinary(w *watchdog, q *Request, s *server) (*http.Response, error) {
+	offers := &c.root.rowOffers
+	rows := compressRows(q, offers.of(q))
+	q.trial.rowBytes = len(rows)
+	resp, err := c.follow(w, q.asBinary(rows), s)
+	if err == nil {
+		offers.note(q, resp)
+	}
+	return resp, err
+}
+
+// asBinary has the compressed rows as its body, if there are any.
+func (q *Request) asBinary(rows []byte) *Request {
 	b := *q
 	b.Query = maps.Clone(q.Query)
 	b.Query.Set("format", "batch")
 	b.Header = http.Header{"Content-Type": {binarypage.BatchType}}
-	if block := compress(q.Body, q.batch.count); block != nil {
+	if rows != nil {
+		b.Body = rows
+	} else if block := compress(q.Body, q.batch.count); block != nil {
 		b.Body = block
 		b.Header.Set("Content-Encoding", "snappy")
 	}

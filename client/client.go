@@ -78,6 +78,7 @@ type Client struct {
 	quota    quota
 
 	batchFormat, pageFormat wireFormat // only the root's are used
+	rowOffers               rowOffers  // likewise
 
 	// These are hints, so concurrent calls may overwrite each other's.
 	current atomic.Pointer[server]

@@ -16,7 +16,8 @@ import (
 // This file decides when batches and pages go as plain text, because a gateway or an older server does not pass their
 // binary or compressed form. All libraries have the same rules, and test/clients/format_test.go has the cases:
 //
-//   - If a binary attempt is refused, or its page does not decode, it is repeated as text at once.
+//   - If compressed rows, which only Go sends, are refused, the topic's batches do without them for upgradeEvery.
+//   - If another binary attempt is refused, or its page does not decode, it is repeated as text at once.
 //   - If its outcome is unknown, the usual retries are text.
 //   - If text then succeeds, the client warns once, and stays with text for upgradeEvery. An outage also leaves an
 //     outcome unknown, so that has to happen twice in a row.
@@ -49,6 +50,7 @@ type formatTrial struct {
 	refused  bool  // and it was no outage
 	cautious bool  // the current attempt is lines only as a precaution
 	tooLarge bool  // those lines were, so the request goes on in binary
+	rowBytes int   // the size of the current attempt, if that has compressed rows
 }
 
 // undecodable is the error of a page that has arrived whole.
@@ -100,14 +102,19 @@ func (c *Client) chooseBinary(q *Request, possible, risky bool) bool {
 }
 
 // changesFormat is told of a failed attempt, and reports whether q goes again at once, in the other format.
-func (q *Request) changesFormat(err error) bool {
+func (c *Client) changesFormat(q *Request, err error) bool {
 	t := &q.trial
 	binary, cautious := t.binary, t.cautious
+	rows := t.rowBytes > 0
 	t.binary, t.cautious = false, false // The next attempt may fail before it has a format.
+	t.rowBytes = 0
 	switch _, uncertain := classify(err); {
 	case uncertain && binary:
 		t.cause = err
 	case uncertain:
+	case rows && q.mayRefuseFormat(err):
+		c.root.rowOffers.refused(q)
+		return true
 	case binary && q.mayRefuseFormat(err):
 		t.cause, t.refused = err, true
 		return true

@@ -10,12 +10,8 @@ import (
 	"ayder/internal/snappy"
 )
 
-const (
-	// acceptStored asks for all that take can decode. Older servers ignore the parameters.
-	acceptStored = binarypage.Type + ";extra=binary;codecs=snappy, application/json;q=0.9"
-
-	snappyCodec = 2
-)
+// acceptStored asks for all that take can decode. Older servers ignore the parameters.
+const acceptStored = binarypage.Type + ";extra=binary;codecs=snappy, application/json;q=0.9"
 
 var errStoredBatch = errors.New("a compressed batch in the page is malformed")
 
@@ -34,12 +30,11 @@ var expandBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // storedHead returns how many messages a stored batch has, and their expanded size. count is 0 if it is malformed.
 func storedHead(row *binarypage.Message) (count, size int) {
-	le, b := binary.LittleEndian, row.Extra
-	if len(b) != binarypage.StoredExtraBytes || le.Uint32(b[8:]) != snappyCodec ||
-		le.Uint32(b[4:]) > trustedLengthMax || le.Uint32(b) > le.Uint32(b[4:]) {
+	e, ok := row.StoredExtra()
+	if !ok || len(e.Places) > 0 || e.Codec != binarypage.SnappyCodec || e.Size > trustedLengthMax || e.Count > e.Size {
 		return 0, 0
 	}
-	return int(le.Uint32(b)), int(le.Uint32(b[4:]))
+	return int(e.Count), int(e.Size)
 }
 
 func (s *storedBatch) open(row *binarypage.Message) {

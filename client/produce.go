@@ -1,9 +1,12 @@
 package client
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -144,14 +147,37 @@ type ack struct {
 	Durable     bool
 	Duplicate   bool
 	Count       int
-	FirstOffset uint64   `json:"first_offset"`
-	Offsets     []uint64 // only if the messages are in several partitions
-	Partitions  []int
+	FirstOffset uint64  `json:"first_offset"`
+	Offsets     numbers // only if the messages are in several partitions
+	Partitions  numbers
+}
+
+// numbers is an array with a number for each message. Reflection would take a tenth of a busy producer's time.
+type numbers []uint64
+
+// UnmarshalJSON gets valid JSON. It leaves all but the form that the server writes to the library.
+func (ns *numbers) UnmarshalJSON(text []byte) error {
+	all, n := make([]uint64, 0, bytes.Count(text, []byte(","))+1), uint64(0)
+	for _, c := range text[1:] {
+		switch {
+		case c-'0' <= 9 && n < math.MaxUint64/10:
+			n = 10*n + uint64(c-'0')
+		case (c == ',' || c == ']') && len(text) > len("[]"):
+			all, n = append(all, n), 0
+		default:
+			return json.Unmarshal(text, (*[]uint64)(ns))
+		}
+	}
+	if text[0] != '[' {
+		return json.Unmarshal(text, (*[]uint64)(ns))
+	}
+	*ns = all
+	return nil
 }
 
 func (a *ack) position(i int) Position {
 	if i < min(len(a.Partitions), len(a.Offsets)) {
-		return Position{a.Partitions[i], a.Offsets[i]}
+		return Position{int(a.Partitions[i]), a.Offsets[i]}
 	}
 	return Position{a.Partition, a.FirstOffset + uint64(i)}
 }

@@ -14,8 +14,9 @@ type ProducerOptions struct {
 	// InFlight is how many batches may be under way at once. They keep their order. The default is 16. A rocket topic
 	// or an older server gets one at a time, and a slow server gets fewer.
 	InFlight int
-	// BatchBytes limits the size of a request before compression, unless a single message is larger. The default is
-	// 512 KiB. The producer holds InFlight times as much, and one batch more; with tiny messages, up to twice that.
+	// BatchBytes limits the size of a request before compression, unless a single message is larger. The producer
+	// holds InFlight times as much, and one batch more; with tiny messages, up to twice that. The default is 512 KiB,
+	// but up to 3 MiB for keys in many partitions, if that compresses to 512 KiB.
 	BatchBytes int
 	// Partition, if set, gets all messages.
 	Partition *int
@@ -50,12 +51,14 @@ var errProducerClosed = errors.New("it is closed")
 
 // NewProducer returns a Producer that works until ctx ends. Call Flush or Close before you exit.
 func (c *Client) NewProducer(ctx context.Context, topic string, o ProducerOptions) *Producer {
+	grows := o.BatchBytes <= 0
 	o.InFlight, o.BatchBytes = positiveOr(o.InFlight, inFlightDefault), positiveOr(o.BatchBytes, batchBytesDefault)
 	if o.Partition != nil {
 		o.Partition = new(*o.Partition)
 	}
 	return &Producer{window: window{
 		client: c, ctx: ctx, topic: topic, options: o, changed: make(chan struct{}),
+		size:   batchSize{bytes: o.BatchBytes, grows: grows},
 		policy: newPipelining(o.InFlight, o.BatchBytes, c.options.Timeout),
 	}}
 }

@@ -47,7 +47,7 @@ func (c *Client) retryUnchanged(ctx context.Context, q *Request, read func(*http
 			}
 			return nil
 		}
-		if !q.changesFormat(err) && !r.backOff(ctx, s, err) {
+		if !c.changesFormat(q, err) && !r.backOff(ctx, s, err) {
 			break
 		}
 	}

@@ -35,6 +35,7 @@ type window struct {
 	underWay  int           // batches
 	stopCause error         // once it is set, no batch leaves
 
+	size   batchSize
 	policy pipelining
 	turn   *time.Timer // ends the delay that the policy has asked for
 	stall  *time.Timer // runs while batches are under way
@@ -58,7 +59,7 @@ type outage struct {
 // add reports whether there was room for m. Failed batches take room until they are reported, but OnFailure must not
 // wait for itself.
 func (w *window) add(ctx context.Context, m *Message, o *Submission) bool {
-	fits := len(w.batches) > 0 && w.batches[len(w.batches)-1].addWithin(m, w.options.BatchBytes)
+	fits := len(w.batches) > 0 && w.batches[len(w.batches)-1].addWithin(m, w.size.bytes)
 	if !fits {
 		if w.full(w.batches, w.failed) && (!w.isHandler(ctx) || w.full(w.batches, nil)) {
 			return false
@@ -68,7 +69,7 @@ func (w *window) add(ctx context.Context, m *Message, o *Submission) bool {
 		}
 		b := &batch{first: w.accepted}
 		// An eighth more than the last, whose rows can make it nearly twice BatchBytes.
-		b.binary = binarypage.NewBatch(w.lastCount*9/8, min(w.lastBytes/2, w.options.BatchBytes)*9/4)
+		b.binary = binarypage.NewBatch(w.lastCount*9/8, min(w.lastBytes/2, w.size.bytes)*9/4)
 		b.add(m)
 		w.batches = append(w.batches, b)
 		w.sendAllowed()
@@ -193,6 +194,7 @@ func (w *window) send(b, before *batch) {
 // returned notes how the attempts of a batch have ended.
 func (w *window) returned(b *batch, q *Request, took time.Duration, calledBack bool, err error) {
 	b.state = batchWaiting
+	w.size.adjust(w.options, q, w.client.root.rowOffers.of(q), err)
 	if !q.namesBatch() {
 		w.refusedAt = q.refusedAt
 	}

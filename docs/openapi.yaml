@@ -175,7 +175,7 @@ paths:
           schema: {type: boolean, default: false}
         - name: format
           in: query
-          description: 'what makes a message. `ndjson`: a line of JSON. `json`: each element of an array, or each of several values, in any layout. `lines`: a line of text. `csv`: a row, as a JSON object with the names of the header row. The last three may be UTF-16, and their messages must fit `--body-bytes` together. `raw`: any bytes up to a newline, unchanged, also none; an empty body is one empty line. `batch`: a row of a binary batch, as `/docs/reference-binary` specifies; it needs `envelope`. Other envelopes are `ndjson` or `json`, in UTF-8'
+          description: 'what makes a message. `ndjson`: a line of JSON. `json`: each element of an array, or each of several values, in any layout. `lines`: a line of text. `csv`: a row, as a JSON object with the names of the header row. The last three may be UTF-16, and their messages must fit `--body-bytes` together. `raw`: any bytes up to a newline, unchanged, also none; an empty body is one empty line. `batch`: a row of a binary batch, or a record of a compressed row, as `/docs/reference-binary` specifies; it needs `envelope`. Other envelopes are `ndjson` or `json`, in UTF-8'
           schema: {type: string, enum: [ndjson, json, lines, csv, raw, batch], default: ndjson}
         - name: text_columns
           in: query
@@ -203,7 +203,7 @@ paths:
           schema: {enum: [key]}
       requestBody: {description: 'unless `format` says otherwise, one JSON value per line, in UTF-8; blank lines and byte order marks are skipped. May be compressed with `Content-Encoding: gzip`, `zstd` or `snappy`', required: true, content: {application/x-ndjson: {schema: {type: string, format: binary}}, application/octet-stream: {schema: {type: string, format: binary}}}}
       responses:
-        '200': {description: 'Appended, or with `echo` the answer to a handshake. With `envelope`, the header `Accept-Post: application/vnd.ayder.batch` says that the server takes `format=batch`', content: {application/json: {schema: {$ref: '#/components/schemas/ProducedMany'}}, text/plain: {}}}
+        '200': {description: 'Appended, or with `echo` the answer to a handshake. With `envelope`, the header `Accept-Post: application/vnd.ayder.batch` says that the server takes `format=batch`. In the response to such a batch, `Ayder-Compressed-Rows: partitions=N, max_bytes=M` says that the next may have a compressed row for each partition', content: {application/json: {schema: {$ref: '#/components/schemas/ProducedMany'}}, text/plain: {}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/topics/{topic}/writers:

@@ -6,7 +6,6 @@ import (
 	"unicode/utf8"
 
 	"ayder/api/wire"
-	"ayder/broker/problem"
 	"ayder/internal/binarypage"
 	"ayder/internal/record"
 )
@@ -15,7 +14,8 @@ const batchFlags = binarypage.HasKey | binarypage.IsNull | binarypage.BinaryExtr
 	binarypage.HasDelay | binarypage.NoTime
 
 // ReadBatch is Read for envelopes in binary form. They refer to body. Its errors have the codes and the line numbers
-// of the same envelopes in JSON, because a library may send either.
+// of the same envelopes in JSON, because a library may send either. Only a batch with compressed rows
+// has errors that count rows.
 func ReadBatch(body []byte, bytesMax int) (Lines, error) {
 	rows, rest, err := binarypage.Split(body)
 	found := Lines{Count: rows.Len()}
@@ -24,8 +24,15 @@ func ReadBatch(body []byte, bytesMax int) (Lines, error) {
 		return Lines{}, wire.ErrBadNDJSON.With("the sizes in the batch do not add up; nothing was appended")
 	case found.Count == 0:
 		return Lines{}, wire.ErrEmptyNDJSON
-	case found.Count > linesMax:
-		return Lines{}, problem.TooLarge.With("more than %d lines", linesMax)
+	}
+	switch count, err := countMessages(rows, bytesMax); {
+	case err != nil:
+		return Lines{}, err
+	case !rows.HasStored():
+	case len(body) > bytesMax:
+		return Lines{}, tooLargeExpanded(bytesMax)
+	default:
+		return readCompressed(rows, count, bytesMax)
 	}
 	if err := found.allocateEnvelopes(body, bytesMax); err != nil {
 		return Lines{}, err

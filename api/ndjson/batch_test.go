@@ -32,7 +32,7 @@ func number(n uint64) []byte { return binary.LittleEndian.AppendUint64(nil, n) }
 
 func TestABadRowIsRefusedWithItsNumber(t *testing.T) {
 	for want, m := range map[string]bp.Message{
-		"unknown flags 64":      {Flags: bp.IsStored},
+		"unknown flags 128":     {Flags: bp.IsStored << 1},
 		"a key needs":           {Key: []byte("k")},
 		"key is too long":       {Key: make([]byte, wire.KeyBytesMax+1), Flags: bp.HasKey},
 		"cannot have a value":   {Value: []byte("v"), Flags: bp.IsNull},
@@ -83,13 +83,29 @@ func FuzzBatch(f *testing.F) {
 	}
 	f.Add(batchWith(withExtra(bp.HasDeliverAt|bp.HasKey, number(2e9))))
 	f.Add(batchWith(bp.Message{Key: []byte("k"), TimeMs: 7, Flags: bp.HasKey | bp.IsNull}))
+	compressed := batchOf(compressedRow(2, twoRecords, 1, 1), withExtra(0), compressedRow(2, twoRecords))
+	for n := range compressed {
+		f.Add(slices.Concat(compressed[:n], []byte{compressed[n] ^ 1}, compressed[n+1:]))
+	}
+	for _, m := range badCompressedRows() {
+		f.Add(batchWith(m))
+	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		got, err := ReadBatch(body, len(body))
+		got, err := ReadBatch(body, max(len(body), 1<<20))
 		if err != nil {
 			return
 		}
 		if _, err := Read(body, true, len(body)); err == nil {
 			t.Error("an older server could take it for lines")
+		}
+		if got.HasCompressedRows() {
+			body = withoutCompression(t, body, &got)
+			got.ExpandAll()
+			if got.expandedBytes != len(body) {
+				t.Errorf("%d bytes without compression, want %d", got.expandedBytes, len(body))
+			}
+			got.rows, got.rowOf = nil, nil
+			got.expandedBytes = 0
 		}
 		var lines []byte
 		for rows, _, _ := bp.Split(body); rows.Len() > 0; {

@@ -34,6 +34,11 @@ type Lines struct {
 	TextNull  bool            // one says "value":null without "null":true, which is stored as that text
 	keyed     bool            // one has a key
 	raw       bool            // see Raw
+
+	// Only if the body is a batch with compressed rows.
+	rows          []CompressedRow
+	rowOf         []int32 // of each message: its index in rows plus one, or plainRow
+	expandedBytes int     // the size of the same batch without compression
 }
 
 var newline = []byte("\n")
@@ -45,6 +50,9 @@ func (l *Lines) Text(body []byte) []byte {
 	}
 	return body
 }
+
+// Size is that of Text, or of the same batch without compression.
+func (l *Lines) Size(body []byte) int { return max(len(l.Text(body)), l.expandedBytes) }
 
 // Cut splits the next message off what is left of Text.
 func (l *Lines) Cut(text []byte) (value, rest []byte) {
@@ -102,7 +110,7 @@ func Next(body []byte) (value, rest []byte) {
 
 // Envelope completes the i-th message, and returns it.
 func (l *Lines) Envelope(i int, defaults *record.Record, nowMs uint64, stamped bool) *record.Record {
-	return Complete(&l.Envelopes[i], defaults, nowMs, stamped)
+	return Complete(l.Whole(i), defaults, nowMs, stamped)
 }
 
 // Complete gives the message of an envelope the fields that it omits. A delay counts from nowMs. stamped says that the

@@ -32,7 +32,7 @@ const (
 	HasDeliverAt // at the start of the extra
 	HasDelay     // likewise; only in a batch
 	NoTime       // only in a batch
-	IsStored     // the row is several messages, compressed as in the log; only in a page
+	IsStored     // the row is several messages, compressed as in the log
 )
 
 // ErrSizes is the error for a page that contradicts itself.
@@ -98,7 +98,7 @@ func (m *Messages) Offset(i int) uint64 { return binary.LittleEndian.Uint64(m.ro
 
 // Stored yields the rows that have IsStored, with their indexes.
 func (m *Messages) Stored(yield func(int, Message) bool) {
-	if m.flags&IsStored == 0 {
+	if !m.HasStored() {
 		return
 	}
 	var row Message

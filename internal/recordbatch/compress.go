@@ -56,12 +56,12 @@ func Compress(codec Codec, count int, next func(i int) *record.Record) (record.C
 		s.encoded = w.Out
 		if !probed && len(w.Out) >= probeBytes && i > 0 && i < count/4 {
 			probed = true
-			if !s.compress(codec) {
+			if !s.compress(codec, c.RecordBytes) {
 				return record.Compressed{}, false
 			}
 		}
 	}
-	if count == 0 || !s.compress(codec) {
+	if count == 0 || !s.compress(codec, c.RecordBytes) {
 		return record.Compressed{}, false
 	}
 	c.BaseMs, c.NewestMs = uint64(w.baseMs), uint64(w.maxMs)
@@ -75,8 +75,9 @@ func encodable(m *record.Record) bool {
 		(m.HasKey || len(m.Key) == 0) && (!m.Null || len(m.Value) == 0) && m.HasIdem == (len(m.Idem) > 0)
 }
 
-// compress compresses the records of the batch in s.encoded, and reports whether that pays.
-func (s *scratch) compress(codec Codec) bool {
+// compress compresses the records of the batch in s.encoded, and reports whether that pays. Without it they
+// would take recordBytes, which for small ones is much more than Kafka's encoding.
+func (s *scratch) compress(codec Codec, recordBytes int) bool {
 	records := s.encoded[headerBytes:]
 	switch {
 	case len(records) < compressedBytesMin:
@@ -91,7 +92,7 @@ func (s *scratch) compress(codec Codec) bool {
 	default:
 		panic("bug: a codec that is only read")
 	}
-	return shrinks(len(records), len(s.compressed))
+	return shrinks(recordBytes, len(s.compressed))
 }
 
 // KeepCompressed returns a batch that has passed Check as its producer has compressed it, if it is worth storing so.

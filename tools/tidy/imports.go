@@ -73,7 +73,7 @@ var arrows = map[string][]string{
 	},
 	"api/ndjson": {
 		"api/wire", "broker/problem", "internal/jsonscan", "internal/record", "internal/textfile",
-		"internal/fileformat", "internal/strictjson", "internal/binarypage",
+		"internal/fileformat", "internal/strictjson", "internal/binarypage", "internal/recordbatch",
 	},
 	"api/ops": {
 		"api/ndjson", "api/wire", "broker", "broker/problem", "engine", "internal/jsonscan", "internal/record",
@@ -119,7 +119,7 @@ var arrows = map[string][]string{
 	"broker": {
 		"broker/eval", "broker/problem", "broker/internal/...", "engine", "aof", "raftlog", "netpoll",
 		"internal/auth", "internal/budget", "internal/clock", "internal/metrics", "internal/record", "internal/slow",
-		"internal/health", "internal/congestion", "internal/audit", "query", "query/schema",
+		"internal/health", "internal/congestion", "internal/audit", "query", "query/schema", "internal/binarypage",
 	},
 	"broker/eval": {
 		"broker/problem", "engine", "netpoll", "internal/budget", "internal/headerjson", "internal/codec",

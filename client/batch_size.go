@@ -1,0 +1,25 @@
+package client
+
+// batchesHeldMin is how many grown batches fit a producer's memory, so that they still overlap.
+const batchesHeldMin = 3
+
+// batchSize is the limit of a producer's next batch, before compression.
+//
+// Each partition's row is compressed alone, and a default batch for a hundred partitions has only a few messages in
+// each. Those take half as many bytes again, on the wire and on disk. So such a batch may grow, for as long as its
+// request stays within BatchBytes, which is chosen to pass proxies.
+type batchSize struct {
+	bytes int
+	grows bool // the program has left BatchBytes to the library, and no request was too large
+}
+
+// adjust is told how a batch has ended.
+func (s *batchSize) adjust(o ProducerOptions, q *Request, offer rowOffer, err error) {
+	s.grows = s.grows && !isTooLarge(err) && !q.trial.tooLarge
+	s.bytes = o.BatchBytes
+	if sent := q.trial.rowBytes; s.grows && err == nil && sent > 0 && q.batch.keyed && o.Partition == nil {
+		fits := int(int64(o.BatchBytes) * int64(q.batch.lineBytes) / int64(sent))
+		held := min(o.InFlight, inFlightDefault) * o.BatchBytes / batchesHeldMin
+		s.bytes = max(s.bytes, min(fits, held, offer.partitions*shareBytesEnough, offer.bytesMax))
+	}
+}
