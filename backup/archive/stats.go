@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"ayder/backup/objstore"
+	"ayder/internal/permission"
 )
 
 // Stats is how a Writer is doing. Any goroutine may read it.
@@ -66,6 +67,7 @@ func (w *Writer) report(err error) {
 	text := ""
 	var failure *Failure
 	if err != nil {
+		err = permission.Explain(err, w.a.name)
 		text = err.Error()
 		failure = &Failure{Reason: text, Final: errors.Is(err, errForeign)}
 	}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"ayder/internal/permission"
 	"ayder/server"
 	"ayder/server/config"
 )
@@ -53,7 +54,7 @@ func (p *process) run(c config.Config) error {
 		MemoryBytes: server.MachineMemory(), MemoryFull: p.heap.full.Load, MemoryHeld: p.heap.held.Load,
 	})
 	if err != nil {
-		return err
+		return permission.Explain(err, c.DataDir, c.Backup.To)
 	}
 	p.handleSignals(s, &c)
 	return s.Serve()

@@ -16,6 +16,7 @@ import (
 	"ayder/cmd/ayder/certs"
 	"ayder/cmd/ayder/cli"
 	"ayder/internal/manual"
+	"ayder/internal/permission"
 	"ayder/internal/typo"
 	"ayder/server/config"
 )
@@ -73,11 +74,22 @@ func runTool(name string, args []string) (status int, ok bool) {
 		}
 		status, err := t.run(t.flags.Args())
 		if err != nil {
-			return report(err), true
+			return report(permission.Explain(err, t.dirs()...)), true
 		}
 		return status, true
 	}
 	return 0, false
+}
+
+// dirs are the directories that the command line names.
+func (t *dirTool) dirs() []string {
+	if dir := t.flags.Lookup("dir"); dir != nil {
+		return []string{dir.Value.String()}
+	}
+	if from := t.flags.Lookup("from"); from != nil {
+		return append(t.flags.Args(), from.Value.String())
+	}
+	return t.flags.Args()
 }
 
 func (t *dirTool) usage() error { return usageError{fmt.Errorf("usage: ayder %s %s", t.Name, t.Args)} }

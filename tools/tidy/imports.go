@@ -48,6 +48,7 @@ var arrows = map[string][]string{
 	"backup": {"aof", "aof/repair", "engine", "raftlog", "internal/record"},
 	"backup/archive": {
 		"backup", "backup/objstore", "aof", "aof/repair", "internal/clock", "internal/record", "internal/textfile",
+		"internal/permission",
 	},
 	"backup/archive/archivetest": {"aof", "test/testkit"},
 	"backup/objstore":            {"aof", "internal/atomicfile", "internal/textfile"},

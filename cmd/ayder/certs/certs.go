@@ -18,6 +18,7 @@ import (
 	"io"
 	"io/fs"
 	"strings"
+	"syscall"
 	"time"
 
 	"ayder/internal/authority"
@@ -147,7 +148,7 @@ func (o *options) authority() (a *authority.Authority, created bool, err error) 
 		return a, true, err
 	}
 	a, created, err = authority.OpenOrCreate(o.dir, valid)
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrPermission) && !errors.Is(err, syscall.EROFS) {
 		err = fmt.Errorf("%w; --new-ca replaces it", err)
 	}
 	return a, created, err

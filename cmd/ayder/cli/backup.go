@@ -16,6 +16,7 @@ import (
 	"ayder/aof"
 	"ayder/backup"
 	"ayder/backup/archive"
+	"ayder/internal/permission"
 	"ayder/server/config"
 )
 
@@ -35,6 +36,7 @@ func backupRun(f *pflag.FlagSet) func(*session, []string) error {
 	from := f.String("from", "", "copy the newest state of this continuous backup instead: a bucket or a directory")
 	access := config.BackupFlags(f)
 	return func(s *session, args []string) (err error) {
+		defer func() { err = permission.Explain(err, args[0], *dir, *from) }()
 		if *from != "" && *dir != "" {
 			return usagef("give either --from or --data-dir")
 		}

@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"time"
 
 	"ayder/internal/hgrm"
+	"ayder/internal/permission"
 )
 
 const benchRateShare = 0.99 // of the rate, which counts as reaching it
@@ -49,7 +51,11 @@ func (b *benchmark) runAtRate(rate, writers int, fileName string) (err error) {
 	var file *os.File
 	if fileName != "" { // A wrong name should not cost a long run.
 		if file, err = os.Create(fileName); err != nil {
-			return usagef("--hgrm: %v", err)
+			denied := fileName
+			if _, err := os.Stat(fileName); err != nil {
+				denied = filepath.Dir(fileName)
+			}
+			return usagef("--hgrm: %v", permission.Explain(err, denied))
 		}
 	}
 	b.s.notice("%d messages of %s a second for %v, in the topic %s",
