@@ -134,6 +134,11 @@ func loadTokens(files textfile.Files, c *config.Config, logger *slog.Logger) (*a
 	if err != nil {
 		return nil, err
 	}
+	if !c.DevMode() { // which has its own warning
+		for _, p := range exampleTokenProblems(t, c) {
+			logger.Warn(p.Reason + "; " + p.Advice)
+		}
+	}
 	for name, l := range c.KafkaListeners() {
 		if scope := t.Find([]byte(l.Anonymous)); scope != nil {
 			logger.Info("Kafka clients need no login", "listener", name, "rights", scope.String())

@@ -6,6 +6,7 @@ import (
 
 	"ayder/internal/auth"
 	"ayder/internal/health"
+	"ayder/server/config"
 )
 
 // tokenProblems are for operators alone: they would tell a tenant what to guess, and who else logs in.
@@ -30,6 +31,9 @@ func (s *secrets) tokenProblems(l *health.List) {
 			})
 		}
 	}
+	for _, p := range exampleTokenProblems(tokens, s.c) {
+		l.Add(p)
+	}
 	for _, shared := range tokens.SharedReads() {
 		l.Add(health.Problem{
 			Kind: health.SharedGroups,
@@ -49,4 +53,22 @@ func (s *secrets) tokenProblems(l *health.List) {
 			Advice: "give its clients a new token and remove this one, or change its expires=",
 		})
 	}
+}
+
+// exampleTokenProblems lists the tokens from our examples, if other machines may be able to use them.
+func exampleTokenProblems(tokens *auth.Tokens, c *config.Config) (found []health.Problem) {
+	addr := c.OpenAddress()
+	if addr == "" {
+		return nil
+	}
+	for _, token := range tokens.Examples() {
+		found = append(found, health.Problem{
+			Kind: health.ExampleToken,
+			Reason: fmt.Sprintf("its token %s is from Ayder's examples, so anybody who reaches %s has its rights",
+				token, addr),
+			Advice: "put a secret in its place (ayder token create), unless only you can reach that port, " +
+				"as in a container whose ports are published on 127.0.0.1",
+		})
+	}
+	return found
 }

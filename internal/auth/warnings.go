@@ -111,6 +111,19 @@ func (t *Tokens) Warnings() []Warning {
 	return append(slices.Clip(c.warnings), Warning{c.word, strconv.Itoa(c.word), reason, harm})
 }
 
+// exampleSecrets are those of the manual and the deployment files.
+var exampleSecrets = []string{"dev", "change-me", "secret", "root-secret", "shop-secret"}
+
+// Examples names the tokens, as in a Warning, whose secrets anybody can read in our examples.
+func (t *Tokens) Examples() (found []string) {
+	for _, secret := range exampleSecrets {
+		if scope := t.find([]byte(secret)); scope != nil {
+			found = append(found, scope.whence())
+		}
+	}
+	return found
+}
+
 // ExpiryNotice is how long before a token expires it is a problem.
 const ExpiryNotice = 14 * 24 * time.Hour
 

@@ -51,6 +51,7 @@ const (
 	GroupUnread    Kind = "group_unread"
 	WritesRefused  Kind = "writes_refused"
 	SharedGroups   Kind = "shared_groups"
+	ExampleToken   Kind = "example_token"
 	Restored       Kind = "restored"
 	Edge           Kind = "edge"
 	Move           Kind = "move"
@@ -143,6 +144,7 @@ var Kinds = []KindInfo{
 	{GroupAtRisk, Notice, ScopeOther, false},  // every new group that begins at the oldest message is, for a moment
 	{GroupUnread, Notice, ScopeOther, false},  // a group may be meant to read only some partitions
 	{SharedGroups, Notice, ScopeOther, false}, // the subjects may be services that trust each other
+	{ExampleToken, Notice, ScopeOther, false}, // a firewall, or the way a port is published, may keep strangers out
 	{Restored, Notice, ScopeOther, false},     // nothing can be done to end it
 	{Edge, Notice, ScopeOther, false},         // edges are built for lines that are often down
 	{Move, Notice, ScopeOther, false},         // a large one takes hours

@@ -20,6 +20,20 @@ import (
 // DevMode reports whether no token is configured: the token is then "dev".
 func (c *Config) DevMode() bool { return c.BearerTokens == "" && c.BearerTokensFile == "" }
 
+// OpenAddress returns an address for clients that is not on loopback, or "" if there is none.
+func (c *Config) OpenAddress() string {
+	addrs := []string{c.Listen, c.TLSListen}
+	for _, l := range c.KafkaListeners() {
+		addrs = append(addrs, l.Listen)
+	}
+	for _, addr := range addrs {
+		if host, _, _ := net.SplitHostPort(addr); addr != "" && !isLoopback(host) {
+			return addr
+		}
+	}
+	return ""
+}
+
 // OpenStreams reports whether durable streams need no token: in dev mode, if the server listens on loopback only.
 func (c *Config) OpenStreams() bool {
 	for _, addr := range []string{c.Listen, c.TLSListen} {
