@@ -3550,7 +3550,7 @@ paths:
                             no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup,
                             backup_upkeep, lagging, disk_low, memory_full, stream_memory, connection_limit, idempotency, overloaded, elections, slow, certificate, tokens, reload, clock, runner, pipeline, repeated_commit,
                             pipeline_loss, pipeline_memory, pipeline_rights, pipeline_dead_letters, tier_no_store, tier_failing, tier_paused, tier_late, tier_at_risk, tier_loss, tier_missing, tier_unknown,
-                            link, hand_over, group_full, group_loss, writes_refused, group_at_risk, group_unread, shared_groups, restored, edge, move, mixed_versions or unchecked. Later versions may add some.
+                            link, hand_over, group_full, group_loss, writes_refused, group_at_risk, group_unread, shared_groups, example_token, restored, edge, move, mixed_versions or unchecked. Later versions may add some.
                         severity: {type: string, enum: [critical, warning, notice]}
                         node_id: {type: string, description: absent for the cluster as a whole}
                         subject: {type: string, description: 'which runner, pipeline, group, certificate or cluster'}
@@ -3559,6 +3559,22 @@ paths:
                   counts: {type: object, description: 'by kind, with those that are omitted', additionalProperties: {type: integer, format: int64}}
                   omitted: {type: integer, format: int64, description: a node lists only 20 of a kind}
                   prefixed: {type: boolean, description: the token has a prefix}
+                  nodes:
+                    type: array
+                    description: the rows of `ayder cluster status`, with null for what is not known; absent if the other nodes were not asked
+                    items:
+                      type: object
+                      required: [node_id, voter, direct]
+                      properties:
+                        node_id: {type: string}
+                        address: {type: [string, 'null']}
+                        role: {type: [string, 'null']}
+                        voter: {type: boolean}
+                        lag: {type: [integer, 'null'], format: int64, description: entries behind the leader}
+                        disk_free_bytes: {type: [integer, 'null'], format: int64}
+                        clock_ahead_ms: {type: [integer, 'null'], format: int64}
+                        version: {type: [string, 'null']}
+                        direct: {type: boolean, description: it has answered this node}
         default: {$ref: '#/components/responses/Error'}
   /admin/host:
     get:
@@ -3582,6 +3598,7 @@ paths:
                 required: [ok, findings]
                 properties:
                   ok: {type: boolean}
+                  node_id: {type: string, description: the node that has answered}
                   findings:
                     type: array
                     items:
@@ -4202,6 +4219,7 @@ components:
       type: object
       required: [slow_after_us, now_ms, causes, slow]
       properties:
+        node_id: {type: string, description: the node that has answered}
         slow_after_us: {type: integer, format: int64, description: the value of `--slow-after`}
         now_ms: {type: integer, format: int64, description: the node's clock}
         causes:
@@ -4219,6 +4237,7 @@ components:
       type: object
       required: [now_ms, started_ms, since_ms, covers_ms, step_ms, slow_after_us, total, causes, steps]
       properties:
+        node_id: {type: string, description: the node that has answered}
         now_ms: {type: integer, format: int64, description: "the node's clock, by which all other times are given"}
         started_ms: {type: integer, format: int64, description: when the history began}
         since_ms: {type: integer, format: int64, description: how far back it was asked for}

@@ -45,7 +45,7 @@ type problemChecks struct {
 
 // Problems lists what is wrong on every node, or with local what this one knows without asking the others.
 func Problems(r *Request) (any, error) {
-	list, err := r.problems()
+	list, nodes, err := r.problems()
 	if err != nil {
 		return nil, err
 	}
@@ -53,30 +53,31 @@ func Problems(r *Request) (any, error) {
 		OK      ok   `json:"ok"`
 		Healthy bool `json:"healthy"`
 		*health.List
-		Omitted int `json:"omitted"`
-	}{Healthy: list.Wrong() == 0, List: list, Omitted: list.Omitted()}, nil
+		Omitted int              `json:"omitted"`
+		Nodes   []health.Summary `json:"nodes,omitempty"`
+	}{Healthy: list.Wrong() == 0, List: list, Omitted: list.Omitted(), Nodes: nodes}, nil
 }
 
-func (r *Request) problems() (list *health.List, err error) {
+func (r *Request) problems() (list *health.List, nodes []health.Summary, err error) {
 	s := r.Server
 	self, err := r.localReport(s.checkRoutes)
 	switch {
 	case err != nil:
-		return nil, err
+		return nil, nil, err
 	case r.flag("local"):
-		return health.LocalProblems(self), nil
+		return health.LocalProblems(self), nil, nil
 	case len(self.Status.Peers) > 1 && (s.Peers == nil || r.Authorization == nil):
 		list = health.LocalProblems(self)
 		list.Add(health.Problem{
 			Kind:   health.Unchecked,
-			Reason: "the other nodes were not asked, because this one does not forward requests, or got only a ticket",
+			Reason: health.NotSurveyed,
 			Advice: "run ayder doctor, which asks each node itself",
 		})
-		return list, nil
+		return list, nil, nil
 	}
 	defer s.checks.surveys.Add(-1)
 	if s.checks.surveys.Add(1) > surveysMax {
-		return nil, errTooManyChecks
+		return nil, nil, errTooManyChecks
 	}
 	v, scheme := &health.Survey{Get: r.getFromPeer, Timeout: health.NodeTimeout}, "http"
 	if r.Secure {
@@ -84,7 +85,7 @@ func (r *Request) problems() (list *health.List, err error) {
 	}
 	// The other nodes may be asking this one, and would wait for the turn.
 	r.YieldTurn(func() { v.FromInside(context.Background(), self, scheme) })
-	return v.Problems(), nil
+	return v.Problems(), v.Summaries(), nil
 }
 
 // getFromPeer asks with the client's token, so that a node shows only what the client may see.
@@ -317,8 +318,9 @@ func Host(r *Request) (any, error) {
 	s := r.Server
 	answer := struct {
 		OK       ok               `json:"ok"`
+		NodeID   string           `json:"node_id"`
 		Findings []health.Finding `json:"findings"`
-	}{Findings: []health.Finding{}}
+	}{NodeID: s.Broker.Status().NodeID, Findings: []health.Finding{}}
 	if s.Host == nil {
 		return answer, nil
 	}

@@ -207,6 +207,7 @@ func SlowLog(r *Request) (any, error) {
 	for i := range report.Slow {
 		r.LimitSlowEntry(&report.Slow[i])
 	}
+	report.NodeID = r.Server.Broker.Status().NodeID
 	return report, nil
 }
 
@@ -226,6 +227,7 @@ func History(r *Request) (any, error) {
 			r.LimitSlowEntry(c.Worst)
 		}
 	}
+	history.NodeID = r.Server.Broker.Status().NodeID
 	return history, nil
 }
 

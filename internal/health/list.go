@@ -76,6 +76,18 @@ func (l *List) KeepNodesOnly() {
 	maps.DeleteFunc(l.Counts, func(k Kind, _ int) bool { return !k.concernsNodes() })
 }
 
+// remove takes listed problems out, also of the counts.
+func (l *List) remove(match func(Problem) bool) {
+	l.Problems = slices.DeleteFunc(l.Problems, func(p Problem) bool {
+		if !match(p) {
+			return false
+		}
+		l.count(p.Kind, -1)
+		return true
+	})
+	maps.DeleteFunc(l.Counts, func(_ Kind, n int) bool { return n <= 0 })
+}
+
 // Omitted is how many problems are counted but not listed.
 func (l *List) Omitted() int {
 	total := 0

@@ -14,27 +14,23 @@ const (
 	makeSpace  = "free some space or reduce retention (ayder topic retention); the node then resumes automatically"
 	awaitVotes = "an election should finish within seconds; if not, " +
 		"check the nodes' logs and that they can reach each other's raft ports"
+
+	// Every version begins this advice alike, so a client can recognize it.
+	awaitReady = "wait for it: ayder cluster wait-ready"
+	restartIt  = "restart it; if it exited on its own, its log says why"
 )
 
 // Problems lists what is wrong with the cluster, and what to do about it. The reason that a node is not ready is quoted
 // from its GET /ready, and the advice is derived from its status. A missing leader is reported once rather than per
 // node, and advice that needs a leader is then omitted.
 func (v *Survey) Problems() *List {
+	if v.view != nil {
+		return v.problemsFromInside()
+	}
 	l := &List{}
 	v.checkLeadership(l)
 	for _, n := range v.Nodes {
-		switch {
-		case n.Status == nil:
-			l.Add(v.unreachableProblem(n))
-		case !n.Answered():
-			l.add(Unreachable, n.NodeID, fmt.Sprintf("its address %s is answered by %s", n.At.Host, n.Status.NodeID),
-				"correct that address in AYDER_HA_NODES and restart the node")
-		case v.inOtherCluster(n):
-			l.add(NotReady, n.NodeID, "it belongs to another cluster than "+v.referenceNode().NodeID+
-				", so they refuse each other", v.otherClusterAdvice(n))
-		default:
-			v.checkNode(l, n)
-		}
+		v.checkMember(l, n)
 	}
 	v.checkVersions(l)
 	if l.Prefixed {
@@ -42,6 +38,23 @@ func (v *Survey) Problems() *List {
 			"ask with a token that has none to check them all")
 	}
 	return l.sorted()
+}
+
+func (v *Survey) checkMember(l *List, n *Node) {
+	switch {
+	case !n.Answered() && v.outside():
+		v.checkHidden(l, n)
+	case n.Status == nil:
+		l.Add(v.unreachableProblem(n))
+	case !n.Answered():
+		l.add(Unreachable, n.NodeID, fmt.Sprintf("its address %s is answered by %s", n.At.Host, n.Status.NodeID),
+			"correct that address in AYDER_HA_NODES and restart the node")
+	case v.inOtherCluster(n):
+		l.add(NotReady, n.NodeID, "it belongs to another cluster than "+v.referenceNode().NodeID+
+			", so they refuse each other", v.otherClusterAdvice(n))
+	default:
+		v.checkNode(l, n)
+	}
 }
 
 // LocalProblems lists what a node knows without asking: its own problems and, if it leads, what Raft shows of the
@@ -58,7 +71,7 @@ func LocalProblems(self Report) *List {
 		return l.sorted()
 	}
 	for _, m := range s.Peers {
-		if !m.Connected || m.LastContactMs == nil || *m.LastContactMs >= silenceMax.Milliseconds() {
+		if !m.inTouch() {
 			l.add(Unreachable, m.NodeID, "it does not answer the leader",
 				"restart it, or check that "+m.RaftAddr+" is reachable from the leader")
 			continue
@@ -208,6 +221,8 @@ func (v *Survey) checkLeadership(l *List) {
 	}
 	switch {
 	case v.hasLeader() || voters == 0:
+	case answer <= voters/2 && v.outside(): // the others may be running
+		l.add(NoLeader, "", "no leader is known to the nodes that can be reached from here", awaitVotes)
 	case answer > voters/2:
 		l.add(NoLeader, "", fmt.Sprintf("no leader is known, although %d of %d voters %s", answer, voters, responded),
 			awaitVotes)
@@ -234,12 +249,16 @@ func (v *Survey) unreachableProblem(n *Node) Problem {
 		p.Advice = "ask again, or with a token that has no rate limit"
 	default:
 		p.Reason = fmt.Sprintf("it does not respond at %s: %v", n.At.Host, n.Failure)
-		p.Advice = "restart it; if it exited on its own, its log says why"
-		if v.hasLeader() {
-			p.Advice += "; if it will not come back: ayder cluster remove " + n.NodeID
-		}
+		p.Advice = v.restartAdvice(n)
 	}
 	return p
+}
+
+func (v *Survey) restartAdvice(n *Node) string {
+	if v.hasLeader() {
+		return restartIt + "; if it will not come back: ayder cluster remove " + n.NodeID
+	}
+	return restartIt
 }
 
 // raftAddr is where a node that has answered wants to be reached. An older version does not say.
@@ -304,7 +323,7 @@ func (v *Survey) classifyNotReady(n *Node) (kind Kind, advice string) {
 		return NotReady, fmt.Sprintf("the leader, %s, has no connection to it: check that %s is reachable from there, "+
 			"and both nodes' logs", v.leader.NodeID, n.RaftAddr)
 	}
-	advice = "wait for it: ayder cluster wait-ready"
+	advice = awaitReady
 	if n.At != nil && n.At.Host != "" {
 		advice += " --server " + n.At.String()
 	}

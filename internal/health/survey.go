@@ -59,6 +59,11 @@ type Member struct {
 	ClockAhead time.Duration `json:"-"` // of the leader's clock; only the leader's own process knows it
 }
 
+// inTouch reports that the node which gave the list has heard from the member lately.
+func (m *Member) inTouch() bool {
+	return m.Connected && m.LastContactMs != nil && *m.LastContactMs < silenceMax.Milliseconds()
+}
+
 // Report is what a node says of itself.
 type Report struct {
 	Status   *Status // nil: it has not answered
@@ -74,6 +79,7 @@ type Node struct {
 	Failure error    // why there is no answer, or only a part
 
 	unlisted    bool          // it is not in the list of members, if anybody has given one
+	forwarded   bool          // it has answered at a given address, but not at its own
 	ahead       time.Duration // its clock's lead over this machine's
 	uncertainty time.Duration // by which that may be wrong
 }
@@ -116,14 +122,21 @@ type Survey struct {
 	first  Node    // the server that was asked for the members
 	inside bool    // that is this process
 	leader *Node   // nil: no answer says that it leads
+
+	given  []*Node     // the servers of FromOutside
+	view   *insideView // another node's survey, if one was needed
+	noView error       // why there is none all the same
 }
 
 // FromOutside asks the given servers, one after the other, until one lists the members, and then all of those. A server
-// that is in no cluster lists none.
+// that is in no cluster lists none. If a member does not answer at its own address, the given servers and their own
+// survey stand in.
 func (v *Survey) FromOutside(ctx context.Context, servers []*url.URL) (err error) {
-	var answered []*Node
 	for _, server := range servers {
-		n := &Node{At: server}
+		v.given = append(v.given, &Node{At: server})
+	}
+	var answered []*Node
+	for _, n := range v.given {
 		v.ask(ctx, n)
 		if n.Status == nil {
 			err = n.Failure
@@ -143,6 +156,7 @@ func (v *Survey) FromOutside(ctx context.Context, servers []*url.URL) (err error
 	for _, n := range answered[:last] {
 		v.include(n)
 	}
+	v.askInside(ctx)
 	return nil
 }
 
@@ -198,6 +212,7 @@ func (v *Survey) askAll(ctx context.Context, list []Member) {
 		v.Nodes = append(v.Nodes, n)
 	}
 	asked.Wait()
+	v.useGiven(ctx)
 }
 
 // addressOf returns the URL at which to query a member. It uses TLS if the given server did, since the token is sent. A
@@ -215,9 +230,6 @@ func (v *Survey) addressOf(m *Member) *url.URL {
 	}
 	return nil
 }
-
-// First is the server that was asked for the members, at the address that was given.
-func (v *Survey) First() *Node { return &v.first }
 
 // ErrNoAddress is the failure of a member that could not even be asked.
 var ErrNoAddress = errors.New("its address is unknown")

@@ -8,6 +8,7 @@ import (
 
 // History is the response of GET /admin/history.
 type History struct {
+	NodeID      string         `json:"node_id,omitempty"` // set by the API
 	NowMs       int64          `json:"now_ms"`
 	StartedMs   int64          `json:"started_ms"`
 	SinceMs     int64          `json:"since_ms"`  // how far back it was asked for

@@ -8,6 +8,7 @@ import (
 
 // Report is the response of GET /admin/slow.
 type Report struct {
+	NodeID      string       `json:"node_id,omitempty"` // set by the API
 	SlowAfterUs int64        `json:"slow_after_us"`
 	NowMs       int64        `json:"now_ms"`
 	Causes      []CauseTotal `json:"causes"`

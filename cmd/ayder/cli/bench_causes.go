@@ -23,7 +23,7 @@ type benchNode struct {
 	Causes      []benchCause `json:"causes,omitzero"`
 	Unknown     string       `json:"unknown,omitempty"` // why there are no causes
 
-	client *client
+	client *nodeClient
 	before slow.Report
 }
 
@@ -55,17 +55,18 @@ func (b *benchmark) findNodes() (nodes benchNodes, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	first := v.First()
-	for _, member := range v.Nodes {
+	rows := v.Summaries()
+	for i, member := range v.Nodes {
 		n := &benchNode{Node: member.NodeID}
 		nodes = append(nodes, n)
-		if !member.Answered() && n.Node == first.Status.NodeID { // Behind NAT, only the given address leads to it.
-			member = first
+		if v.Hidden(member) {
+			n.Role, n.Unknown = *cmp.Or(rows[i].Role, new("unreachable")), hiddenNode
+			continue
 		} else if !member.Answered() {
 			n.Role, n.Unknown = "unreachable", whyNoCauses(cmp.Or(member.Failure, health.ErrNoAddress))
 			continue
 		}
-		n.client = s.client.of(member.At)
+		n.client = s.nodeClient(member.NodeID, member.At)
 		if len(v.Nodes) > 1 {
 			n.Role = member.Status.Role
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"os"
 	"slices"
 	"sort"
@@ -89,6 +90,9 @@ type session struct {
 	command  *command
 
 	tokenFile string // if set, it counts instead of token
+	noToken   bool   // none was given, so token is the default
+
+	inCluster []*url.URL // the given servers, if --cluster has replaced them but names their own cluster
 }
 
 // Run runs a command; args starts with its first word. getenv gives the environment (AYDER_SERVER, AYDER_TOKEN,
@@ -97,6 +101,10 @@ func Run(ctx context.Context, args []string, getenv func(string) string, streams
 	streams.In = newInterruptible(ctx, streams.In)
 	s := &session{ctx: ctx, Streams: streams, getenv: getenv}
 	err := s.run(args)
+	if s.noToken && refusal(err).Status == http.StatusUnauthorized {
+		err = fmt.Errorf("%w; no token was given, so the default, %s, was sent: "+
+			"give one with --token, --token-file or AYDER_TOKEN", err, tokenDefault)
+	}
 	var usage usageError
 	switch {
 	case err == nil || errors.Is(err, pflag.ErrHelp):
@@ -241,7 +249,7 @@ func (s *session) chooseToken(flags *pflag.FlagSet) error {
 	case token && file:
 		return usagef("give either --token or --token-file, not both")
 	case token || (!file && s.tokenFile == ""):
-		s.tokenFile = ""
+		s.tokenFile, s.noToken = "", !token && s.getenv("AYDER_TOKEN") == ""
 		return nil
 	case !file && s.getenv("AYDER_TOKEN") != "":
 		s.warn("AYDER_TOKEN_FILE is ignored, because AYDER_TOKEN is set")

@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ayder/internal/health"
 	"ayder/test/testkit"
 )
 
@@ -28,6 +29,7 @@ type staged struct {
 	says    map[string]any
 	self    map[string]any // as a member
 	routes  map[string]any // the answers below /admin/
+	survey  any            // the problems of all nodes
 	unready string
 	before  func() // called when it is asked
 	refuses bool   // the token
@@ -47,6 +49,10 @@ func (n *staged) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer = map[string]any{"ready": false, "reason": n.unready}
 	case r.URL.Path == "/ready":
 		answer = map[string]any{"ready": true}
+	case r.URL.Path == "/admin/problems" && !r.URL.Query().Has("local"):
+		if answer = n.survey; answer == nil {
+			w.WriteHeader(http.StatusNotFound)
+		}
 	case strings.HasPrefix(r.URL.Path, "/admin/"):
 		if answer = n.routes[r.URL.Path]; answer == nil {
 			w.WriteHeader(http.StatusNotFound)
@@ -386,7 +392,7 @@ func TestClusterStatusAsJSON(t *testing.T) {
 	all[2].Close()
 	var got struct {
 		OK    bool
-		Nodes []nodeLine
+		Nodes []health.Summary
 		Wrong []fault
 	}
 	out, code := run(t, all[0].URL, "cluster", "status", "--json-answer", "--timeout", "1m")

@@ -63,10 +63,11 @@ func doctor(f *pflag.FlagSet) func(*session, []string) error {
 		nodes := make([]nodeDiagnostics, len(v.Nodes))
 		var asked sync.WaitGroup
 		for i, n := range v.Nodes {
-			asked.Go(func() { nodes[i] = s.fetchDiagnostics(n, *timeout, *since) })
+			asked.Go(func() { nodes[i] = s.fetchDiagnostics(v, n, *timeout, *since) })
 		}
 		asked.Wait()
 		problems := v.Problems()
+		v.NoteHidden(problems)
 		if s.json {
 			err = s.printValue(struct {
 				OK bool `json:"ok"`
@@ -109,17 +110,21 @@ func noFaultsLine(problems *health.List, nodes []nodeDiagnostics) string {
 	return "no faults found, but see above: " + strings.Join(above, ", ")
 }
 
-func (s *session) fetchDiagnostics(n *health.Node, timeout, since time.Duration) nodeDiagnostics {
+func (s *session) fetchDiagnostics(v *health.Survey, n *health.Node, timeout, since time.Duration) nodeDiagnostics {
 	e := nodeDiagnostics{NodeID: n.NodeID, Unseen: []string{}}
 	if !n.Answered() {
-		e.Unseen = append(e.Unseen, "slow requests and the host: the node has not answered")
+		why := "the node has not answered"
+		if v.Hidden(n) {
+			why = hiddenNode
+		}
+		e.Unseen = append(e.Unseen, "slow requests and the host: "+why)
 		return e
 	}
-	c := s.client.of(n.At)
-	fetch := func(path string, query url.Values, v any) error {
+	c := s.nodeClient(n.NodeID, n.At)
+	fetch := func(path string, query url.Values, into any) error {
 		ctx, cancel := context.WithTimeout(s.ctx, timeout)
 		defer cancel()
-		return c.fetch(ctx, getCall(path, query), v)
+		return c.fetch(ctx, getCall(path, query), into)
 	}
 	seen := func(what string, err error) bool {
 		if refusal(err).Status == http.StatusNotFound {

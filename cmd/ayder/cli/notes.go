@@ -70,11 +70,13 @@ const routesNotes = `The exit code is 0 only if every cluster is ok. The prefix 
 A group, pipeline, schedule or link whose name lacks its topics' prefix needs --cluster, except
 in consume, group commit and group reset. The commands health, doctor, routes, cluster status,
 cluster wait-ready, backup and erase concern single nodes: with --cluster they use that
-cluster's own URLs, which must be reachable from here. To measure one cluster, give bench one
-of its prefixes.
+cluster's own URLs, which must be reachable from here. If they are not, give --server an address
+of that cluster instead. To measure one cluster, give bench one of its prefixes.
 `
 
 const statusNotes = `With --nodes-only, it counts a missing leader, and nodes that are unreachable, not ready, stalled,
 behind, damaged, short of disk space or have a wrong clock. It leaves out all else, such as
 links, pipelines, the backup, memory and certificates.
+
+A node that cannot be reached from here is asked through one that can. In JSON, its direct is false.
 `

@@ -5,12 +5,16 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"ayder/internal/health"
 )
+
+// hiddenNode is why nothing can be fetched from a node that health.Survey.Hidden reports.
+const hiddenNode = "the node is running, but cannot be reached from here"
 
 // survey asks every node of the cluster how it is.
 func (s *session) survey(timeout time.Duration) (*health.Survey, error) {
@@ -26,7 +30,7 @@ func (s *session) survey(timeout time.Duration) (*health.Survey, error) {
 		return body, err
 	}
 	v := &health.Survey{Get: get, Timeout: timeout}
-	return v, v.FromOutside(s.ctx, s.client.servers)
+	return v, v.FromOutside(s.ctx, slices.Concat(s.client.servers, s.inCluster))
 }
 
 // faultsError is the error that sets the exit status.

@@ -77,6 +77,10 @@ const chooseCluster = "--cluster chooses another"
 
 // withCluster names the cluster that lacks something which another may have. Where a topic is, its name decides.
 func (s *session) withCluster(err error) error {
+	if s.command.nodes && s.cluster != "" && errors.Is(err, ayder.ErrUnreachable) {
+		return fmt.Errorf("%w; with --cluster, the URLs of that cluster's remote are used: "+
+			"if they do not work from here, leave it out and name one of its nodes", err)
+	}
 	switch e := refusal(err); e.Code {
 	case "unknown_group", "unknown_pipeline", "unknown_schedule", "unknown_link", "unknown_schema":
 		if name := s.askedCluster(e.Header); name != "" {
@@ -123,6 +127,9 @@ func (s *session) useClusterNodes() error {
 		urls := strings.Join(c.URLs, ",")
 		if strings.Contains(strings.ToLower(s.server), "https://") && strings.Contains(urls, "http://") {
 			return fmt.Errorf("cluster %s is at %s: refusing to send the token there without https", c.Name, urls)
+		}
+		if r.Cluster == s.cluster {
+			s.inCluster = s.client.servers
 		}
 		nodes, err := ayder.ParseServers(urls)
 		s.client = &client{servers: nodes, options: s.client.options, retry: s.retry, cluster: s.cluster}

@@ -1,0 +1,41 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"net/url"
+)
+
+// balancerTries is how often a call is repeated so that a load balancer may choose the right node.
+const balancerTries = 10
+
+var errOtherNode = errors.New("other nodes answer at its address, as behind a load balancer")
+
+// nodeClient fetches what only one node knows, from an address that may lead to several.
+type nodeClient struct {
+	id     string
+	at     *url.URL
+	client *client
+}
+
+func (s *session) nodeClient(id string, at *url.URL) *nodeClient {
+	return &nodeClient{id: id, at: at, client: s.client.of(at)}
+}
+
+// fetch discards the answers of other nodes. Older versions do not name themselves, and are believed.
+func (c *nodeClient) fetch(ctx context.Context, q call, v any) error {
+	for range balancerTries {
+		body, _, err := c.client.do(ctx, q)
+		if err != nil {
+			return err
+		}
+		var from struct {
+			NodeID string `json:"node_id"`
+		}
+		if decode(body, &from) != nil || from.NodeID == "" || from.NodeID == c.id {
+			return decode(body, v)
+		}
+		c.client = c.client.of(c.at) // some balancers choose once for each connection
+	}
+	return errOtherNode
+}
