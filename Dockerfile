@@ -12,7 +12,8 @@ COPY . .
 ARG VERSION=
 ARG REVISION=
 RUN [ -n "$VERSION" ] || unset VERSION; make build
-RUN mkdir -p /image/data /image/tmp && chmod 1777 /image/tmp && cp bin/ayder /image/ayder
+# A new volume takes the mode of its mount point, so 1777 lets it work with any --user.
+RUN mkdir -p /image/data /image/tmp && chmod 1777 /image/data /image/tmp && cp bin/ayder /image/ayder
 # Push needs the public CAs for https.
 RUN roots=/etc/ssl/certs/ca-certificates.crt; [ ! -e $roots ] || cp --parents $roots /image
 # Schedules need current time zones, and those of Go and of its image can be a year old.
@@ -23,7 +24,7 @@ RUN zones=/usr/share/zoneinfo; [ ! -e $zones ] || cp -RP --parents $zones /image
 
 # Makes the certificates for mutual TLS between cluster nodes; deploy/compose-cluster.yml runs it first.
 FROM build AS certs
-RUN mkdir /run/certs && chown 65532:65532 /run/certs
+RUN mkdir -m 1777 /run/certs && chown 65532:65532 /run/certs
 USER 65532:65532
 VOLUME /run/certs
 ENTRYPOINT ["/image/ayder", "certs", "--dir", "/run/certs"]

@@ -5,6 +5,9 @@
 #   prometheus  http://localhost:9090
 #   grafana     http://localhost:3000   without a login: the dashboard "Ayder"
 #
+# WARNING: all ports but Kafka's are open to your network, even behind a firewall such as ufw, and the token has full
+# access. To keep them to this machine, run: PUBLISH_ON=127.0.0.1: docker compose up (the address ends with a colon).
+#
 # The token is for trying things out; put a secret in its place, here and in deploy/prometheus/prometheus.yml.
 # Kafka clients must then log in, unless you name one of your tokens as the anonymous token.
 services:
@@ -22,7 +25,7 @@ services:
       AYDER_KAFKA_INTERNAL_LISTEN: ":19092"
       AYDER_KAFKA_INTERNAL_ADVERTISE: ayder:19092
       AYDER_KAFKA_INTERNAL_ANONYMOUS_TOKEN: dev
-    ports: ["1109:1109", "127.0.0.1:9092:9092"]
+    ports: ["${PUBLISH_ON:-}1109:1109", "127.0.0.1:9092:9092"]
     volumes: [data:/data]
     shm_size: 2g
     # io_uring is not among the system calls that are allowed by default; without this line the server uses epoll.
@@ -33,7 +36,7 @@ services:
   prometheus:
     image: prom/prometheus:v3.5.0
     command: ["--config.file=/etc/prometheus/prometheus.yml", "--storage.tsdb.path=/prometheus", "--storage.tsdb.retention.time=15d"]
-    ports: ["9090:9090"]
+    ports: ["${PUBLISH_ON:-}9090:9090"]
     volumes:
       - ./deploy/prometheus:/etc/prometheus:ro
       - prometheus:/prometheus
@@ -47,7 +50,7 @@ services:
       GF_AUTH_ANONYMOUS_ENABLED: "true"
       GF_AUTH_ANONYMOUS_ORG_ROLE: Viewer
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /var/lib/grafana/dashboards/ayder.json
-    ports: ["3000:3000"]
+    ports: ["${PUBLISH_ON:-}3000:3000"]
     volumes:
       - ./deploy/grafana/provisioning:/etc/grafana/provisioning:ro
       - ./deploy/grafana/dashboards:/var/lib/grafana/dashboards:ro

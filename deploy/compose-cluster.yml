@@ -5,6 +5,9 @@
 #
 # Any of them takes any request: followers forward to the leader.
 #
+# WARNING: these three ports are open to your network, even behind a firewall such as ufw, and the token has full
+# access. To keep them to this machine, put PUBLISH_ON=127.0.0.1: before the command (the address ends with a colon).
+#
 # Kafka clients use 127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094, or from other containers
 # node1:19092,node2:19092,node3:19092. They need no login as long as the anonymous token is one of the tokens.
 x-node: &node
@@ -48,7 +51,7 @@ services:
       RF_HA_TLS_CERT: /run/certs/node1.crt
       RF_HA_TLS_KEY: /run/certs/node1.key
       AYDER_KAFKA_ADVERTISE: 127.0.0.1:9092
-    ports: ["1109:1109", "127.0.0.1:9092:9092"]
+    ports: ["${PUBLISH_ON:-}1109:1109", "127.0.0.1:9092:9092"]
     volumes: [data1:/data, certs:/run/certs:ro]
 
   node2:
@@ -59,7 +62,7 @@ services:
       RF_HA_TLS_CERT: /run/certs/node2.crt
       RF_HA_TLS_KEY: /run/certs/node2.key
       AYDER_KAFKA_ADVERTISE: 127.0.0.1:9093
-    ports: ["2109:1109", "127.0.0.1:9093:9092"]
+    ports: ["${PUBLISH_ON:-}2109:1109", "127.0.0.1:9093:9092"]
     volumes: [data2:/data, certs:/run/certs:ro]
 
   node3:
@@ -70,7 +73,7 @@ services:
       RF_HA_TLS_CERT: /run/certs/node3.crt
       RF_HA_TLS_KEY: /run/certs/node3.key
       AYDER_KAFKA_ADVERTISE: 127.0.0.1:9094
-    ports: ["3109:1109", "127.0.0.1:9094:9092"]
+    ports: ["${PUBLISH_ON:-}3109:1109", "127.0.0.1:9094:9092"]
     volumes: [data3:/data, certs:/run/certs:ro]
 
 volumes:

@@ -215,6 +215,25 @@ func TestComposeFiles(t *testing.T) {
 	}
 	for _, c := range commands {
 		mustRun(t, filepath.Join(root, c[1]), compose, append(strings.Fields(c[2]), "config", "-q")...)
+		mustRun(t, filepath.Join(root, c[1]), "sh", "-c", "PUBLISH_ON=127.0.0.1: "+compose+" "+c[2]+"config -q")
+	}
+}
+
+func TestOneVariableKeepsTheComposeFilesToLoopback(t *testing.T) {
+	t.Parallel()
+	confined := regexp.MustCompile(`^ +ports: \[("(\$\{PUBLISH_ON:-\}|127\.0\.0\.1:)\d+:\d+"(, )?)+\]\n`)
+	for _, file := range []string{"docker-compose.yml", "deploy/compose-cluster.yml"} {
+		lists := 0
+		for line := range strings.Lines(read(t, file)) {
+			if confined.MatchString(line) {
+				lists++
+			} else if strings.Contains(line, "ports:") {
+				t.Errorf("%s: %s", file, line)
+			}
+		}
+		if lists != 3 {
+			t.Errorf("%s publishes the ports of %d services", file, lists)
+		}
 	}
 }
 

@@ -12,7 +12,8 @@ import (
 )
 
 // inImage builds the Dockerfile, stores a message in a container, kills the server, and prints the message after a
-// restart. $1 is a scratch directory; the other arguments are options for buildah run.
+// restart. It does so as the image's user and as another, and also runs the install page's doctor and backup. $1 is a
+// scratch directory; the other arguments are options for buildah run.
 //
 // It uses no registry: an empty image with this machine's Go and tools mounted into it stands in for the golang image.
 const inImage = `dir=$1; shift
@@ -35,16 +36,24 @@ b build --pull-never --format docker --from localhost/toolchain $mounts -t ayder
 config() { b inspect --type image --format "{{range $1}}{{.}} {{end}}" ayder; }
 serve="$(config .Docker.Config.Entrypoint) $(config .Docker.Config.Cmd)"
 health=$(config "slice .Docker.Config.Healthcheck.Test 1")
-c=$(b from --pull-never ayder)
 
-b run "$@" $c $serve >&2 &
-echo hello | b run "$@" $c /ayder produce greetings -q --retry "$RETRY"
-b run $c $health >&2
-kill -KILL $(grep -lx ayder /proc/[0-9]*/comm | cut -d/ -f3) # the only one in this PID namespace
-wait
+stop() {
+	kill -KILL $(grep -lx ayder /proc/[0-9]*/comm | cut -d/ -f3) # the only one in this PID namespace
+	wait
+}
+for user in "" --user=1000; do
+	c=$(b from --pull-never ayder)
+	b run $user "$@" $c $serve >&2 &
+	echo hello | b run "$@" $c /ayder produce greetings -q --retry "$RETRY"
+	b run $c $health >&2
+	stop
 
-b run "$@" $c $serve >&2 &
-b run "$@" $c /ayder consume greetings -q --retry "$RETRY"
+	b run $user "$@" $c $serve >&2 &
+	b run "$@" $c /ayder consume greetings -q --retry "$RETRY"
+	b run "$@" $c /ayder doctor | grep -o "from Ayder's examples"
+	b run $user "$@" $(b from --pull-never ayder) /ayder backup /data >&2
+	stop
+done
 `
 
 // TestImage builds and runs the image with buildah, which needs no daemon, using the install page's settings.
@@ -71,7 +80,7 @@ func TestImage(t *testing.T) {
 	}
 	cmd := isolated(inImage, args...)
 	cmd.Env, cmd.Stderr = slices.Concat(os.Environ(), []string{"RETRY=" + testkit.HangGuard.String()}), t.Output()
-	if out, err := cmd.Output(); err != nil || string(out) != "hello\n" {
+	if out, err := cmd.Output(); err != nil || string(out) != strings.Repeat("hello\nfrom Ayder's examples\n", 2) {
 		t.Errorf("read back %q: %v", out, err)
 	}
 }
