@@ -90,6 +90,9 @@ func TestAuthOfEveryRoute(t *testing.T) {
 				code = "unknown_member"
 				name = ""
 			}
+			if r.is(global) {
+				name = "prefix"
+			}
 			if strings.Contains(r.path, "{schedule}") {
 				name = `"t-daily"`
 			}

@@ -188,7 +188,9 @@ func (x *exchange) putPath(name string, v []byte) error {
 	switch name {
 	case "topic":
 		if x.route.is(topicOrPattern) && bytes.IndexByte(v, '*') >= 0 {
-			a.pattern = v
+			if string(v) != "*" || !x.route.is(global) { // which means all topics of the cluster that is asked
+				a.pattern = v
+			}
 			return x.CheckWholeGlob(string(v))
 		}
 		a.topic = v

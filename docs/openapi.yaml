@@ -2633,6 +2633,7 @@ paths:
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topicOrPattern'
+      requestBody: {content: {application/json: {schema: {type: object, additionalProperties: false}}}}
       responses:
         '200':
           description: Resumed
@@ -2644,10 +2645,11 @@ paths:
       operationId: pruneTier
       tags: [topics]
       summary: Delete the files in a topic's folder that its log does not know
-      description: A restore leaves such files. Only names like the server's own are deleted. The token must have no prefix.
+      description: A restore leaves such files. Only names like the server's own are deleted. The token must have no prefix. If the store fails, it gets 503 `tier_unavailable`, and is safe to repeat.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topicOrPattern'
+      requestBody: {content: {application/json: {schema: {type: object, additionalProperties: false}}}}
       responses:
         '200':
           description: Deleted
@@ -5395,6 +5397,8 @@ components:
             - leadership_lost
             - change_failed
             - erase_unfinished
+            - tier_conflict
+            - tier_unavailable
             - not_upgraded
             - out_of_order
             - redirect_to_cluster

@@ -24,7 +24,7 @@ func (r *Request) addTiers(l *health.List) {
 	explained := !r.HasPrefix() && r.addTierStore(l, topics)
 	for i := 0; leads && i < len(topics); i++ {
 		addTierUploads(l, &topics[i], explained)
-		addTierLosses(l, &topics[i], b.NowMs())
+		addTierLosses(l, &topics[i], b.WallMs())
 		addTierFiles(l, &topics[i])
 	}
 }

@@ -34,15 +34,21 @@ func newTierRuleAnswer(name string) tierRuleAnswer {
 	return tierRuleAnswer{Topic: name}
 }
 
+// decodeOptional takes an empty body for an empty object.
+func (r *Request) decodeOptional(v any) error {
+	if len(bytes.TrimSpace(r.Body)) == 0 {
+		return nil
+	}
+	return wire.DecodeCommand(r.Body, v)
+}
+
 // PutTier turns tiering on for a topic or a pattern. Settings that the request leaves out stay as they are.
 func PutTier(r *Request) (any, error) {
 	var q struct {
 		UploadMs *uint64 `json:"upload_ms"`
 	}
-	if len(bytes.TrimSpace(r.Body)) > 0 {
-		if err := wire.DecodeCommand(r.Body, &q); err != nil {
-			return nil, err
-		}
+	if err := r.decodeOptional(&q); err != nil {
+		return nil, err
 	}
 	if q.UploadMs != nil && *q.UploadMs > wire.DelayMsMax {
 		return nil, problem.BadJSON.With("upload_ms must be at most 366 days")
@@ -79,6 +85,9 @@ func ResumeTier(r *Request) (any, error) {
 		OK      ok  `json:"ok"`
 		Resumed int `json:"resumed"`
 	}
+	if err := r.decodeOptional(&struct{}{}); err != nil {
+		return nil, err
+	}
 	topics, err := r.Server.Tiers.Resume(r.Call, r.Path["topic"])
 	return answer{Resumed: topics}, err
 }
@@ -88,6 +97,9 @@ func PruneTier(r *Request) (any, error) {
 	type answer struct {
 		OK      ok       `json:"ok"`
 		Deleted []string `json:"deleted"`
+	}
+	if err := r.decodeOptional(&struct{}{}); err != nil {
+		return nil, err
 	}
 	files, err := r.Server.Tiers.Prune(r.Call, r.Path["topic"])
 	return answer{Deleted: append([]string{}, files...)}, err

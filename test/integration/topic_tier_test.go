@@ -37,8 +37,8 @@ func TestTieringKeepsItsSettings(t *testing.T) {
 	run("topic tier o.matched", `"pattern":"o.*"`, `"upload_ms":1200000`)
 	run("topic tier o.* --upload 30m", "status 0")
 	run("topic tier o.matched --status", "within 30m", "o.*")
-	run("topic tier o.* --status", "o.matched", "!own")
-	run("topic tier", "o.matched", "own", "o.*")
+	run("topic tier o.* --status", "o.matched", `!"own"`)
+	run("topic tier", "o.matched", `"own"`, "o.*")
 
 	run("topic tier o* --off", "nothing has changed")
 	run("topic tier o.* --off", `"tiered":false`, "!warning")
@@ -64,6 +64,7 @@ func TestMistakesInTieringAreExplained(t *testing.T) {
 	} {
 		p.has(p.command("", "topic tier "+line), text, "!status 0")
 	}
+	p.do(`POST /broker/topics/t/tier/prune {"dry_run":true}`, "unknown_field")
 	p.do("GET /broker/tiers", `"tiers":[]`)
 	p.do(`PUT /broker/topics/t/tier {"upload_ms":600}`, "in milliseconds")
 	p.do("PUT /broker/topics/*/tier", "!error")
@@ -97,6 +98,21 @@ func TestTenantsLearnNothingOfTheTierStore(t *testing.T) {
 	bob.do("GET /metrics", `ayder_tier_lag_messages{topic="bob.t"} 1`, "!ayder_tier_failures_total")
 }
 
+func TestTieringInSeveralClusters(t *testing.T) {
+	t.Parallel()
+	r := servertest.StartRouted(t, 1, "shop. a", servertest.Options{Args: []string{"--tier-to", servertest.TierDir}})
+	main, a := firstOf(t, r, "main"), firstOf(t, r, "a")
+	main.want(200, "POST /broker/topics/shop.t/produce 1")
+	main.want(200, "PUT /broker/topics/shop.*/tier")
+	a.want(200, "GET /broker/tiers", `"pattern":"shop.*"`)
+	main.want(200, "GET /broker/tiers", `"tiers":[]`, `"patterns":[]`)
+	main.want(200, "GET /broker/tiers?clusters=all", `"cluster":"a","topic":"shop.t"`)
+	main.want(200, "GET /broker/tiers?pattern=shop.*", `"topic":"shop.t"`)
+	main.want(200, "GET /broker/topics/shop.t/tier", "running")
+	main.want(400, "PUT /broker/topics/*/tier", "two_clusters")
+	main.want(200, "POST /broker/topics/*/tier/resume\nAyder-Cluster: a")
+}
+
 func TestProblemsOfTiering(t *testing.T) {
 	testkit.Slow(t)
 	dir := t.TempDir()
@@ -126,9 +142,10 @@ func TestProblemsOfTiering(t *testing.T) {
 	awaitProblems(t, s.Addr, "tier_failing", "tier_at_risk")
 	p.do("GET /metrics", `ayder_tier_late{topic="t"} 1`, `ayder_tier_topics{state="failing"} 1`)
 	s.Pass(5 * time.Hour)
-	awaitProblems(t, s.Addr, "tier_failing", "tier_loss")
-	p.do("GET /metrics", `ayder_tier_skipped_messages_total{topic="t"} 1`)
+	p.await("GET /broker/topics/t", `"earliest_offset":2`)
 	testkit.Must(t, os.Rename(dir+".away", dir))
+	awaitProblems(t, s.Addr, "tier_loss single the topic t has had messages deleted before their upload: 1")
+	p.do("GET /metrics", `ayder_tier_skipped_messages_total{topic="t"} 1`)
 
 	s.Stop()
 	s.Args = nil

@@ -865,9 +865,9 @@ var clusterOnly = []string{
 	".batching_us", ".own_disk_us", ".followers_us", "SlowEntry.follower",
 	"HistoryPeriod.quota", "HistoryPeriod.steal", ".findings[].advice", // these depend on the host
 	"} 200.cluster", "Shown.cluster", // these share their schemas with the items of lists
-	".deleted_topics", // this takes a read that is held up, as in package api
-	"TierStatus.reason", "TierStatus.late", "TierStatus.at_risk", "TierStatus.skipped_at_ms", "TierStatus.missing",
-	"TierStatus.unknown",
+	".deleted_topics",                     // this takes a read that is held up, as in package api
+	".late", ".at_risk", ".skipped_at_ms", // these take hours of a failing tier store, as in package integration
+	"/tier 200.deleted", ".tiers[].partitions", // the list and the status share a schema
 }
 
 // oddSource has a number that no sum holds, and a time that is none.

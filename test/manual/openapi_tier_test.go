@@ -1,12 +1,13 @@
 package manual
 
 import (
-	"strings"
+	"os"
+	"path/filepath"
 
 	"ayder/test/testkit"
 )
 
-// tiers uploads a topic, by a pattern and then by name, and deletes it.
+// tiers uploads a topic, by a pattern and then by name, renames its file, and deletes the topic.
 func (d *documentTest) tiers() {
 	const path = "/broker/topics/tiered.a/tier"
 	for _, call := range []documentCall{
@@ -19,10 +20,20 @@ func (d *documentTest) tiers() {
 	} {
 		d.call(call)
 	}
+	var status struct {
+		Location string
+		Last     uint64 `json:"last_upload_ms"`
+	}
 	testkit.Eventually(d, "an upload", func() bool {
-		return strings.Contains(string(d.send("GET", path, "", "").Body), `"last_upload_ms"`)
+		r := d.send("GET", path, "", "")
+		return r.JSON(&status) == nil && status.Last > 0
 	})
+	files, _ := filepath.Glob(status.Location + "/*/*.parquet")
+	testkit.Must(d, os.Rename(files[0], filepath.Join(filepath.Dir(files[0]), "0000000007-undone.parquet")))
 	for _, call := range []documentCall{
+		{503, "POST", path + "/prune", "", ""},
+		{200, "POST", "/broker/topics/tiered.b/produce?partition=0", "v", ""},
+		{200, "GET", "/broker/tiers", "", ""},
 		{200, "GET", path, "", ""},
 		{200, "GET", "/broker/topics/tiered.a", "", ""},
 		{200, "POST", path + "/resume", "", ""},
@@ -30,7 +41,6 @@ func (d *documentTest) tiers() {
 		{200, "DELETE", path, "", ""},
 		{200, "DELETE", "/broker/topics/tiered.a", "", ""},
 		{200, "GET", "/broker/tiers?pattern=tiered.*", "", ""},
-		{200, "GET", "/broker/tiers?clusters=all", "", ""},
 		{200, "DELETE", "/broker/topics/tiered.*/tier", "", ""},
 	} {
 		d.call(call)

@@ -58,9 +58,9 @@ func topicTier(f *pflag.FlagSet) func(*session, []string) error {
 		case *off:
 			return s.printAnswer(call{method: http.MethodDelete, path: tierPath(args[0]), repeat: true})
 		case *resume:
-			return s.printAnswer(call{method: http.MethodPost, path: tierPath(args[0]) + "/resume", repeat: true})
+			return s.repairTier(args[0], "/resume")
 		case *prune:
-			return s.printAnswer(call{method: http.MethodPost, path: tierPath(args[0]) + "/prune"})
+			return s.repairTier(args[0], "/prune")
 		case len(given) == 0 && f.Changed("off"):
 			// --off=false is how a script says "on".
 		case len(given) == 0 && (f.Changed("status") || f.Changed("resume") || f.Changed("prune")):
@@ -72,6 +72,14 @@ func topicTier(f *pflag.FlagSet) func(*session, []string) error {
 		}
 		return s.printAnswer(q)
 	}
+}
+
+func (s *session) repairTier(name, step string) error {
+	err := s.post(tierPath(name)+step, struct{}{})
+	if err == nil && name == "*" {
+		s.sayCluster(nil, chooseCluster)
+	}
+	return err
 }
 
 func (s *session) listTiers(query url.Values) error {
