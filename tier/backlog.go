@@ -21,6 +21,8 @@ type waiting struct {
 
 func (w waiting) empty() bool { return w.from.Offset >= w.end.Offset }
 
+func (w waiting) undated() bool { return !w.empty() && w.storedMs == 0 }
+
 func (w waiting) bytes() uint64 { return w.end.Bytes - min(w.from.Bytes, w.end.Bytes) }
 
 func (b backlog) bytes() (n uint64) {
@@ -57,7 +59,7 @@ func (b backlog) measure(c *broker.Call, t *engine.Topic, m *engine.Manifest) (b
 	var changed []*engine.Partition
 	for i := range int(t.Partitions()) {
 		p, w := t.Partition(uint32(i)), at(b, i)
-		if w.from.Offset != firstWaiting(c.Engine, m, p) || w.end.Offset != p.Next() || (!w.empty() && w.storedMs == 0) {
+		if w.from.Offset != firstWaiting(c.Engine, m, p) || w.end.Offset != p.Next() || w.undated() {
 			changed = append(changed, p)
 		}
 	}
@@ -82,7 +84,7 @@ func (b backlog) measure(c *broker.Call, t *engine.Topic, m *engine.Manifest) (b
 		return b, err
 	}
 	for _, p := range changed {
-		if w := &now[p.Stream().Partition]; !w.empty() && w.storedMs == 0 {
+		if w := &now[p.Stream().Partition]; w.undated() {
 			err = cmp.Or(err, w.readStoredMs(c, p))
 		}
 	}
@@ -91,7 +93,7 @@ func (b backlog) measure(c *broker.Call, t *engine.Topic, m *engine.Manifest) (b
 
 func (w *waiting) readStoredMs(c *broker.Call, p *engine.Partition) error {
 	s, offset := p.Stream(), w.from.Offset
-	err := c.OffloadRead(c.Broker().ReadCost(s, offset, offset+1, 1), func(r broker.Reader) error {
+	return c.OffloadRead(c.Broker().ReadCost(s, offset, offset+1, 1), func(r broker.Reader) error {
 		r = broker.KeepCompressed(r, func(record.Section) bool { return true })
 		_, err := r.Read(s, offset, offset+1, true, func(sec record.Section) bool {
 			if !eval.IsGap(&sec) && sec.Base <= offset {
@@ -99,12 +101,11 @@ func (w *waiting) readStoredMs(c *broker.Call, p *engine.Partition) error {
 			}
 			return false
 		})
-		return err
+		if w.storedMs != 0 || isDeleted(p, offset) {
+			return nil
+		}
+		return fmt.Errorf("partition %d: %w", s.Partition, unreadable(offset, err))
 	})
-	if w.storedMs != 0 || isDeleted(p, offset) {
-		return nil
-	}
-	return fmt.Errorf("partition %d: %w", s.Partition, cmp.Or(err, fmt.Errorf("offset %d %w", offset, errMissing)))
 }
 
 func isDeleted(p *engine.Partition, offset uint64) bool {

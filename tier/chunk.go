@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -12,8 +13,14 @@ import (
 // chunkBytes is about how much of the log one job reads. It bounds the time for which a consumer's worker is taken.
 const chunkBytes = 256 << 10
 
-// errMissing says that the log lacks a record which no repair has taken out. It may have been deleted meanwhile.
-var errMissing = errors.New("is missing from the log")
+// errUnreadable says that a record is damaged, or missing although no repair has taken it out. It may have been deleted
+// meanwhile.
+var errUnreadable = errors.New("cannot be read from the log")
+
+// unreadable is an errUnreadable. Without a cause, the record is missing.
+func unreadable(offset uint64, cause error) error {
+	return fmt.Errorf("offset %d %w: %w", offset, errUnreadable, cmp.Or(cause, errors.New("it is missing")))
+}
 
 // chunk is a copy of some sections of a stream.
 type chunk struct {
@@ -24,7 +31,8 @@ type chunk struct {
 // fill reads sections from offset on, and returns the offset to go on with, which is higher and at most end.
 func (ch *chunk) fill(r broker.Reader, s record.Stream, offset, end uint64) (next uint64, err error) {
 	clear(ch.sections)
-	ch.sections, ch.bodies, next = ch.sections[:0], ch.bodies[:0], offset
+	ch.sections, ch.bodies = ch.sections[:0], ch.bodies[:0]
+	next = offset
 	_, err = r.Read(s, offset, end, true, func(sec record.Section) bool {
 		if eval.IsGap(&sec) {
 			next = sec.Base
@@ -38,13 +46,10 @@ func (ch *chunk) fill(r broker.Reader, s record.Stream, offset, end uint64) (nex
 		ch.sections, next = append(ch.sections, sec), sec.Base+uint64(sec.Count)
 		return len(ch.bodies) < chunkBytes
 	})
-	switch {
-	case next > offset: // an error comes again with the next chunk, if that is wanted
-		return min(next, end), nil
-	case err != nil:
-		return offset, fmt.Errorf("offset %d cannot be read: %w", offset, err)
+	if next <= offset {
+		return offset, unreadable(offset, err)
 	}
-	return offset, fmt.Errorf("offset %d %w", offset, errMissing)
+	return min(next, end), nil // an error comes again with the next chunk, if that is wanted
 }
 
 // visitor is given a record that is valid during the call. It returns false to leave that record, and to stop.
@@ -69,7 +74,7 @@ func (ch *chunk) scan(c *broker.Call, s record.Stream, offset, end uint64, visit
 			records.Skip(int(offset - sec.Base))
 			for last := min(sec.Base+uint64(sec.Count), end); offset < last; offset++ {
 				if !records.Read(&m) {
-					return offset, fmt.Errorf("offset %d cannot be read: %w", offset, record.ErrMalformed)
+					return offset, unreadable(offset, record.ErrMalformed)
 				}
 				if more, err := visit(offset, sec.FrameMs, &m); !more || err != nil {
 					return offset, err

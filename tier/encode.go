@@ -107,7 +107,8 @@ func (r *runner) encodeNext(m *engine.Manifest, p plan) (*engine.TierFile, []byt
 		return nil, nil, nil
 	}
 	data, err := e.writer.Close()
-	f.Bytes, f.Messages, f.StoredMs = uint64(len(data)), e.messages, e.storedMs
+	f.Bytes, f.Messages = uint64(len(data)), e.messages
+	f.StoredMs = e.storedMs
 	return f, data, err
 }
 

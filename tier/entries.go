@@ -8,8 +8,8 @@ import (
 	"ayder/internal/record"
 )
 
-// entries reads the entries that a manifest keeps, on any node. An entry's offset in the manifest's stream is the number
-// of its file. A repair may have taken any of them out.
+// entries reads the entries that a manifest keeps, on any node. An entry's offset in the manifest's stream is the
+// number of its file. A repair may have taken any of them out.
 type entries struct {
 	call     *broker.Call
 	manifest *engine.Manifest
@@ -19,8 +19,8 @@ type entries struct {
 // the entry for which it did, or next.
 func (es entries) each(first, next uint64, visit func(*engine.TierFile) (bool, error)) (uint64, error) {
 	var visitErr error
-	stream := engine.ManifestStream(es.manifest.Topic)
-	stop, err := new(chunk).scan(es.call, stream, first, next, func(_, _ uint64, m *record.Record) (more bool, _ error) {
+	s := engine.ManifestStream(es.manifest.Topic)
+	stop, err := new(chunk).scan(es.call, s, first, next, func(_, _ uint64, m *record.Record) (more bool, _ error) {
 		f, err := engine.ReadTierFile(m)
 		if err != nil {
 			return false, err

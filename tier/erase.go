@@ -126,7 +126,7 @@ func (s *Service) unerased(b Log, goals []erasureGoal) (all []Unerased) {
 	return all
 }
 
-// beginErasure gives the sweep its work, if erasing was asked for. It lists first, to find the files that have no entry.
+// beginErasure gives the sweep its work, if erasing was asked for. It lists first, to find files without an entry.
 func (r *runner) beginErasure(t *topic, m *engine.Manifest) error {
 	asked := r.term.erasures.Load()
 	if t.known().erasures == asked || (t.removal != nil && t.removal.erasure != nil) || m.Pending != nil {
@@ -140,6 +140,9 @@ func (r *runner) beginErasure(t *topic, m *engine.Manifest) error {
 	}
 	t.listed = false
 	if err := r.prepareFolder(t, m); err != nil {
+		if err == errElsewhere { // or each turn would list again
+			e.end(t)
+		}
 		return err
 	}
 	rm, err := r.newRemoval(m, neededFloors(r.engine, m).uploaded(m))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ayder/backup/objstore"
+	"ayder/broker"
 	"ayder/engine"
 	"ayder/tier/parquetfile"
 )
@@ -119,13 +120,13 @@ type listing struct {
 
 // expected is what a listing needs of an entry. It is small, because there may be hundreds of thousands.
 type expected struct {
-	number  uint64
-	name    uint64 // a hash
-	bytes   uint64
-	gone    bool // the file was deleted
-	needed  bool
-	found   bool
-	differs bool // in size
+	number   uint64
+	name     uint64 // a hash
+	bytes    uint64
+	gone     bool // the file was deleted
+	needed   bool
+	found    bool
+	doubtful bool // its size does not show that it is the right file
 }
 
 func (l *listing) expect() error {
@@ -136,6 +137,8 @@ func (l *listing) expect() error {
 		e.gone, e.needed = floors(m.Gone).cover(f), !needed.cover(f)
 		if bytes, ok := l.topic.verified[f.Number]; ok {
 			e.bytes = bytes
+		} else {
+			e.doubtful = floors(m.Erased).cut(f, nil)
 		}
 		l.expected = append(l.expected, e)
 		l.stats.workingBytes.Store(int64(cap(l.expected)) * expectedSize)
@@ -172,7 +175,7 @@ func (l *listing) see(o objstore.Object) {
 	case named && o.Name != file:
 		l.leftovers = append(l.leftovers, o.Name)
 	case named && !e.gone:
-		e.found, e.differs = true, o.Size >= 0 && uint64(o.Size) != e.bytes
+		e.found, e.doubtful = true, e.doubtful || (o.Size >= 0 && uint64(o.Size) != e.bytes)
 	case !hasEntry && m.First <= number && number < m.Next && o.Name == file:
 		l.orphans = append(l.orphans, file)
 	default:
@@ -228,16 +231,22 @@ func (l *listing) isSuperfluous(name string) (bool, error) {
 
 // confirm makes sure that the unknown files are not those of a later leader. If this node leads after the listing, each
 // file that was written by right had been logged in the manifest that it has.
-func (l *listing) confirm() error { return l.call.ConfirmLeading() }
+func (l *listing) confirm() error {
+	err := l.call.ConfirmLeading()
+	if err == nil && l.engine.Manifest(l.manifest.Topic) != l.manifest { // it may lead again, in a later term
+		return broker.ErrManifestChanged
+	}
+	return err
+}
 
-// findMissing also reads the files that have another size than they had. Erasing may have rewritten them, perhaps in a
-// history that a restore has undone.
+// findMissing also reads the doubtful files. One may be cut off, or rewritten by an erasure that a restore has undone,
+// or a late request may have brought back what was erased.
 func (l *listing) findMissing() error {
 	m, s := l.manifest, &l.survey
 	anyFound := false
 	for _, e := range l.expected {
 		anyFound = anyFound || (e.needed && e.found)
-		if !e.needed || (e.found && !e.differs) {
+		if !e.needed || (e.found && !e.doubtful) {
 			continue
 		}
 		number := e.number
@@ -280,10 +289,6 @@ func (l *listing) removeLeftovers() error {
 
 // trust remembers the size of a sound file, so that no listing reads it again.
 func (t *topic) trust(f *engine.TierFile, bytes uint64) {
-	if bytes == f.Bytes {
-		delete(t.verified, f.Number)
-		return
-	}
 	if t.verified == nil {
 		t.verified = map[uint64]uint64{}
 	}

@@ -54,6 +54,9 @@ func pathOf(m *engine.Manifest, name string) string { return m.Folder + "/" + na
 // forked reports that the log was restored or cut since a manifest's owner wrote it. That server may still run.
 func forked(b Log, m *engine.Manifest) bool { return m.Branch != b.Branch() }
 
+// hasFiles may be called with nil.
+func hasFiles(m *engine.Manifest) bool { return m != nil && (m.First < m.Next || m.Pending != nil) }
+
 // ruleOf returns the rule by which a topic is uploaded, if it is. The topic may be nil. One that is being moved here
 // must wait, because the last step of the move may make it a compacted one.
 func ruleOf(e *engine.Engine, t *engine.Topic) (rule engine.TierRule, on bool) {

@@ -33,10 +33,12 @@ func (s *Service) Prune(c *broker.Call, topicOrGlob string) (files []string, err
 	}
 	for _, m := range all {
 		p := &pruning{topic: m.Topic, done: make(chan struct{})}
-		if c.YieldTurn(func() { err = s.awaitPruning(c, p) }); err != nil {
+		c.YieldTurn(func() { err = s.awaitPruning(c, p) })
+		if err != nil {
 			return files, err
 		}
-		if files = append(files, p.files...); p.err != nil {
+		files = append(files, p.files...)
+		if p.err != nil {
 			return files, problem.TierUnavailable.With("topic %q: %v", m.Name, p.err)
 		}
 	}

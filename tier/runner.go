@@ -150,16 +150,13 @@ func (r *runner) fail(t *topic, err error) {
 		}
 		return
 	}
-	r.term.storeError.Store(&reason)
 	r.report.Report(broker.RunnerFailing, reason)
 	r.storePauses.Wait(r.ctx)
 }
 
 func (r *runner) storeWorks() {
-	if r.term.storeError.Swap(nil) != nil {
-		r.storePauses.Reset()
-		r.report.Report(broker.RunnerRunning, "")
-	}
+	r.storePauses.Reset()
+	r.report.Report(broker.RunnerRunning, "")
 }
 
 func (r *runner) nameOf(t *topic) string {

@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -101,59 +102,18 @@ func describeMissing(f *engine.TierFile) MissingFile {
 
 // Status measures a topic now. It never waits for the store.
 func (s *Service) Status(c *broker.Call, t *engine.Topic) (Status, error) {
-	return s.measuredStatus(c, t, c.Engine.Manifest(t.ID())), nil
-}
-
-// List is Status for each topic that has a rule or a folder, deleted ones too, by name. It does not look at rights.
-func (s *Service) List(c *broker.Call) ([]Status, error) {
-	return eachStatus(c.Engine, func(t *engine.Topic, m *engine.Manifest) Status { return s.measuredStatus(c, t, m) }), nil
-}
-
-// Glance is List without the partitions, and with the bytes and the age of each lag as of the last second. It does not
-// block.
-func (s *Service) Glance(b *broker.Broker) []Status {
-	return eachStatus(b.Engine(), func(t *engine.Topic, m *engine.Manifest) Status {
-		return s.status(b, t, m, s.term.Load().factsOf(m))
-	})
-}
-
-// StoreError says why the store is failing, or is empty. Only the leader knows.
-func (s *Service) StoreError() string {
-	if tm := s.term.Load(); tm != nil {
-		if reason := tm.storeError.Load(); reason != nil {
-			return *reason
-		}
-	}
-	return ""
-}
-
-// eachStatus calls status with a topic, a manifest, or both.
-func eachStatus(e *engine.Engine, status func(*engine.Topic, *engine.Manifest) Status) (all []Status) {
-	if len(e.TierRules()) > 0 {
-		for t := range e.AllTopics() {
-			if rule, found := e.TierRuleOf(t); found && !rule.Off && e.Manifest(t.ID()) == nil {
-				all = append(all, status(t, nil))
-			}
-		}
-	}
-	for m := range e.Manifests() {
-		t := e.TopicByID(m.Topic)
-		if _, on := ruleOf(e, t); on || t == nil || m.Next > 0 || m.Pending != nil {
-			all = append(all, status(t, m))
-		}
-	}
-	slices.SortStableFunc(all, func(a, b Status) int { return strings.Compare(a.Topic, b.Topic) })
-	return all
-}
-
-func (s *Service) measuredStatus(c *broker.Call, t *engine.Topic, m *engine.Manifest) Status {
+	m := c.Engine.Manifest(t.ID())
 	known := s.term.Load().factsOf(m)
 	_, on := ruleOf(c.Engine, t)
 	if on {
-		known.backlog, _ = known.backlog.measure(c, t, m) // the runner reports what cannot be read
+		var err error
+		known.backlog, err = known.backlog.measure(c, t, m)
+		if err != nil && !errors.Is(err, errUnreadable) { // that is the runner's to report
+			return Status{}, err
+		}
 	}
 	st := s.status(c.Broker(), t, m, known)
-	for i := 0; t != nil && (on || m != nil) && i < int(t.Partitions()); i++ {
+	for i := 0; (on || m != nil) && i < int(t.Partitions()); i++ {
 		p := t.Partition(uint32(i))
 		uploaded := uploadedEnd(m, i).Offset
 		if on {
@@ -161,7 +121,32 @@ func (s *Service) measuredStatus(c *broker.Call, t *engine.Topic, m *engine.Mani
 		}
 		st.Partitions = append(st.Partitions, PartitionStatus{uint32(i), uploaded, p.Next()})
 	}
-	return st
+	return st, nil
+}
+
+// Glance lists the topics that have a rule or files, deleted ones too, by name. It leaves out their partitions, and has
+// the bytes and the age of a lag as of the last second. It does not block, and does not look at rights.
+func (s *Service) Glance(b *broker.Broker) (all []Status) {
+	e := b.Engine()
+	if !e.TiersInUse() {
+		return nil
+	}
+	add := func(t *engine.Topic, m *engine.Manifest) {
+		all = append(all, s.status(b, t, m, s.term.Load().factsOf(m)))
+	}
+	for t := range e.AllTopics() {
+		m := e.Manifest(t.ID())
+		if rule, found := e.TierRuleOf(t); (found && !rule.Off) || hasFiles(m) {
+			add(t, m)
+		}
+	}
+	for m := range e.Manifests() {
+		if e.TopicByID(m.Topic) == nil {
+			add(nil, m)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b Status) int { return strings.Compare(a.Topic, b.Topic) })
+	return all
 }
 
 // status takes a topic, a manifest, or both.
@@ -170,7 +155,9 @@ func (s *Service) status(b *broker.Broker, t *engine.Topic, m *engine.Manifest, 
 	st := Status{Deleted: t == nil, LastUploadMs: known.lastUploadMs, SkippedAtMs: known.skippedAtMs}
 	st.State, st.Reason = s.state(b, t, m, known)
 	if m != nil {
-		st.Topic, st.Files, st.Bytes, st.SkippedMessages = m.Name, m.Files, m.Bytes, m.Skipped
+		st.Topic = m.Name
+		st.Files, st.Bytes = m.Files, m.Bytes
+		st.SkippedMessages = m.Skipped
 		if s.HasStore() {
 			st.Location = strings.TrimSuffix(s.options.URL, "/") + "/" + m.Folder
 		}
@@ -197,7 +184,8 @@ func (s *Service) status(b *broker.Broker, t *engine.Topic, m *engine.Manifest, 
 	st.UploadMs = uploadMs(rule)
 	if st.LagMessages > 0 {
 		p := s.plan(e, b, t, rule, known.backlog)
-		st.LagBytes, st.LagMs, st.Late = p.backlog.bytes(), p.lagMs(), p.late()
+		st.LagBytes, st.LagMs = p.backlog.bytes(), p.lagMs()
+		st.Late = p.late()
 		used := p.retentionUsed()
 		st.AtRisk = used >= riskAnyway || (used >= riskWhenStalled && (st.Late || st.State != StateRunning))
 	}
@@ -206,15 +194,14 @@ func (s *Service) status(b *broker.Broker, t *engine.Topic, m *engine.Manifest, 
 
 func (s *Service) state(b *broker.Broker, t *engine.Topic, m *engine.Manifest, known facts) (state, reason string) {
 	rule, on := ruleOf(b.Engine(), t)
-	hasFiles := m != nil && (m.First < m.Next || m.Pending != nil)
 	switch {
 	case m != nil && forked(b, m):
 		return StatePaused, reasonForked
-	case !s.HasStore() && (on || hasFiles):
+	case !s.HasStore() && (on || hasFiles(m)):
 		return StateFailing, reasonNoStore
 	case known.folder.elsewhere:
 		return StatePaused, reasonElsewhere
-	case known.failure != "":
+	case known.failure != "" && (m != nil || (on && hasHadMessages(t))):
 		return StateFailing, known.failure
 	case on:
 		return StateRunning, ""

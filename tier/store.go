@@ -47,7 +47,7 @@ func (r *runner) delete(m *engine.Manifest, name string) error {
 // stored is what the store has under a file's name.
 type stored struct {
 	exists          bool
-	sound           bool // it is undamaged, and has every message of its entry that is still needed
+	sound           bool // it is undamaged, and has every message of its entry that is still needed, and no erased one
 	bytes, messages uint64
 }
 
@@ -83,6 +83,7 @@ func (r *runner) inspect(m *engine.Manifest, f *engine.TierFile) (stored, error)
 	found := stored{exists: true, sound: r.holdsNeeded(m, f, footer), bytes: bytes}
 	for _, g := range footer.Groups {
 		found.messages += g.Next - g.First
+		found.sound = found.sound && g.First >= at(m.Erased, int(g.Partition))
 	}
 	return found, nil
 }
@@ -96,7 +97,8 @@ func (r *runner) holdsNeeded(m *engine.Manifest, f *engine.TierFile, footer *par
 	}
 	for _, g := range footer.Groups {
 		if i := int(g.Partition); i < len(f.Parts) {
-			held := messagesIn(r.engine, streamOf(m.Topic, i), max(g.First, from[i]), min(g.Next, f.Parts[i].End.Offset))
+			first, next := max(g.First, from[i]), min(g.Next, f.Parts[i].End.Offset)
+			held := messagesIn(r.engine, streamOf(m.Topic, i), first, next)
 			lacking[i] -= min(held, lacking[i])
 		}
 	}

@@ -146,10 +146,11 @@ func (r *runner) logRemoval(t *topic, m *engine.Manifest) error {
 			return !floors(note.Floors).exceed(rm.floors)
 		})
 		if !endFloors(m).exceed(rm.floors) { // this also covers the entries that a repair has lost
-			next.First, next.Files, next.Bytes = m.Next, 0, 0
+			next.First = m.Next
+			next.Files, next.Bytes = 0, 0
 		}
 		if rm.erasure != nil && t.known().folder.holdsOnlyKnown() {
-			next.Erased = rm.erasure.floors
+			next.Erased = rm.erasure.floors.raisedTo(m.Erased)
 		}
 	})
 	if err != nil {
@@ -166,7 +167,7 @@ func (r *runner) logRemoval(t *topic, m *engine.Manifest) error {
 
 // dropIfEmpty forgets a deleted topic once its folder is empty. Unknown files keep it listed until they are pruned.
 func (r *runner) dropIfEmpty(t *topic, m *engine.Manifest) error {
-	if r.engine.TopicByID(t.id) != nil || m.First < m.Next || m.Pending != nil {
+	if r.engine.TopicByID(t.id) != nil || hasFiles(m) {
 		return nil
 	}
 	if err := r.prepareFolder(t, m); err != nil || !t.known().folder.holdsOnlyKnown() {

@@ -21,7 +21,7 @@ type term struct {
 
 	dueAt      atomic.Int64           // by Service.steady: when the runner has work even if nothing is written
 	erasures   atomic.Uint64          // that were asked for
-	storeError atomic.Pointer[string] // nil while the store works
+	refusal    atomic.Pointer[string] // why the watcher's last look could not make a manifest, or nil
 	topicBytes atomic.Int64           // the watcher's estimate of topics
 
 	mu     sync.Mutex
@@ -40,7 +40,7 @@ type topic struct {
 	retryAt   time.Duration     // by Service.steady, after a failure
 	listed    bool              // in this term
 	listedDay uint64            // see listEvery
-	verified  map[uint64]uint64 // the sizes of sound files that differ from their entries, by number
+	verified  map[uint64]uint64 // the sizes of the files that it has read or rewritten, by number
 	removal   *removal          // under way
 }
 
@@ -103,10 +103,16 @@ func (tm *term) topic(m *engine.Manifest) *topic {
 
 // factsOf may be called on a nil term, and with a nil manifest.
 func (tm *term) factsOf(m *engine.Manifest) facts {
-	if tm == nil || m == nil {
+	if tm == nil {
 		return facts{}
 	}
-	return tm.topic(m).known()
+	if m != nil {
+		return tm.topic(m).known()
+	}
+	if reason := tm.refusal.Load(); reason != nil {
+		return facts{failure: *reason}
+	}
+	return facts{}
 }
 
 // forgetDropped forgets the topics that have no manifest any more.

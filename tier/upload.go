@@ -31,9 +31,12 @@ func (r *runner) upload(t *topic, m *engine.Manifest) error {
 	if p.dueIn() == 0 { // by the watcher's last look, which may be older than the last upload
 		p.backlog, err = r.measure(t, source, m)
 	}
-	if left := p.dueIn(); left > 0 || err != nil {
-		r.wakeIn(max(left, watchEvery))
+	if err != nil {
 		return err
+	}
+	if left := p.dueIn(); left > 0 {
+		r.wakeIn(left)
+		return nil
 	}
 	if err := r.prepareFolder(t, m); err != nil {
 		return err

@@ -2,9 +2,11 @@ package tier
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"ayder/broker"
+	"ayder/broker/problem"
 	"ayder/engine"
 )
 
@@ -58,40 +60,61 @@ func (s *Service) watch(ctx context.Context, tm *term, b *broker.Broker) {
 
 func (w *watcher) look() {
 	e := w.call.Engine
-	applied, bytes := w.call.Broker().Applied(), int64(0)
+	w.applied = w.call.Broker().Applied()
+	var bytes int64
+	var refusal error
 	for t := range e.AllTopics() {
-		if _, on := ruleOf(e, t); !on {
-			if awaitsArrival(e, t) && beginAtFloors(w.call, t, false) != nil { // a move trims what was deleted before
-				applied = 0
-			}
-			continue
-		}
 		m, err := w.manifestOf(t)
-		if err != nil {
-			applied = 0
+		if err != nil && !errors.Is(err, broker.ErrManifestChanged) && e.TopicByID(t.ID()) != nil {
+			refusal, w.applied = err, 0
 		}
 		if m != nil {
 			w.lookAt(t, m)
 			bytes += topicBytes + partitionBytes*int64(t.Partitions())
 		}
 	}
-	w.applied = applied
+	w.report(refusal)
 	w.term.forgetDropped(e)
 	w.term.topicBytes.Store(bytes)
 	w.term.work.Ring()
 }
 
-// manifestOf makes a topic's manifest once it has had a message, so a pattern costs nothing for an unused topic.
+func (w *watcher) report(refusal error) {
+	if refusal == nil {
+		w.term.refusal.Store(nil)
+		return
+	}
+	reason := "its list of files cannot be made: " + problem.From(refusal).Message
+	if w.term.refusal.Swap(&reason) == nil && w.call.Confirm() == nil { // or the term is ending
+		w.options.Logger.Warn("a topic cannot begin to be tiered", "error", refusal)
+	}
+}
+
+// manifestOf returns the manifest of a topic that is tiered. It makes one once the topic has had a message, so a
+// pattern costs nothing for an unused topic.
 func (w *watcher) manifestOf(t *engine.Topic) (*engine.Manifest, error) {
+	if awaitsArrival(w.call.Engine, t) { // a move trims what had been deleted in the old topic
+		return nil, beginAtFloors(w.call, t, false)
+	}
+	if _, on := ruleOf(w.call.Engine, t); !on {
+		return nil, nil
+	}
 	if m := w.call.Engine.Manifest(t.ID()); m != nil {
 		return m, nil
 	}
+	if !hasHadMessages(t) {
+		return nil, nil
+	}
+	return w.call.PutManifest(t.ID(), nil, newManifest(w.call.Broker(), t), nil)
+}
+
+func hasHadMessages(t *engine.Topic) bool {
 	for i := range t.Partitions() {
 		if t.Partition(i).Next() > 0 {
-			return w.call.PutManifest(t.ID(), nil, newManifest(w.call.Broker(), t), nil)
+			return true
 		}
 	}
-	return nil, nil
+	return false
 }
 
 func (w *watcher) lookAt(t *engine.Topic, m *engine.Manifest) {

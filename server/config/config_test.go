@@ -49,6 +49,7 @@ func TestDefaults(t *testing.T) {
 		CompressAfter:    CompressAuto,
 		CompressBatches:  "auto",
 		Backup:           Backup{Every: 10 * time.Second, Keep: 720 * time.Hour, Reread: 720 * time.Hour},
+		Tier:             Tier{KeepDeleted: 720 * time.Hour},
 		GroupRetention:   35 * 24 * time.Hour,
 		IdempotencyKeys:  1_000_000,
 		IdempotencyBytes: 2 * gib,
@@ -107,7 +108,7 @@ func TestEveryFieldHasOneSetting(t *testing.T) {
 				t.Errorf("no setting reaches %s", f.Name)
 			}
 		}
-		if f.Type != reflect.TypeFor[KafkaListener]() && f.Type != reflect.TypeFor[Backup]() {
+		if f.Type.Kind() != reflect.Struct {
 			reaches(fields.Field(i), defaults.Field(i))
 			continue
 		}

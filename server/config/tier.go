@@ -40,13 +40,13 @@ func (c *Config) checkTier() error {
 		}
 	}
 	if b.To != "" && isWithin(t.To, b.To) {
-		return errors.New("tier-to is within backup-to, which is the backup's alone; give each its own prefix or directory")
+		return errors.New("tier-to is within backup-to, which is the backup's alone; give each a place of its own")
 	}
 	if b.To != "" && isWithin(b.To, t.To) {
-		c.note("backup-to is within tier-to, where a topic may get the same folder; give each its own prefix or directory")
+		c.note("backup-to is within tier-to, where a topic may get the same folder; give each a place of its own")
 	}
 	if isWithin(t.To, c.DataDir) {
-		c.note("tier-to is within data-dir, so it fills the log's disk and would be lost with it; choose another directory")
+		c.note("tier-to is within data-dir, so it fills the log's disk and would be lost with it; choose another disk")
 	}
 	if b.To != "" && t.KeepDeleted < b.Keep {
 		c.note("tier-keep-deleted (%v) is less than backup-keep (%v), so a restore may need files that are gone; "+

@@ -42,7 +42,7 @@ func (s *Server) SetTierStore(open func() objstore.Store) {
 	s.tier.open = open
 }
 
-// SetTierFileBytes sets the size of the files that nodes upload from their next start on, for all machines of a cluster.
+// SetTierFileBytes sets the size of the files that are uploaded from the next start on, for all machines of a cluster.
 func (s *Server) SetTierFileBytes(n int) {
 	s.tier.mu.Lock()
 	defer s.tier.mu.Unlock()
@@ -57,7 +57,8 @@ func (s *Server) tierOptions(c *config.Config, n *node) (store objstore.Store, f
 	s.tier.mu.Lock()
 	open, fileBytes := s.tier.open, s.tier.fileBytes
 	s.tier.mu.Unlock()
-	switch location := c.Backup.Location(c.Tier.To); {
+	location := c.Backup.Location(c.Tier.To)
+	switch {
 	case c.Tier.To == "":
 		return nil, 0, nil
 	case c.Tier.To != TierDir:

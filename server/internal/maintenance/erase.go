@@ -104,7 +104,7 @@ func (e *eraser) run() error {
 	return e.reportFiles()
 }
 
-// eraseTiers is step 5. It asks the leader again if there is work left, because more may have been deleted since step 1.
+// eraseTiers is step 5. If there is work left it asks the leader again, because more may be deleted than in step 1.
 func (e *eraser) eraseTiers() error {
 	left, err := e.m.Tiers.Erase(e.m.lifetime, e.m.broker, func() error { return e.askLeader(raftlog.Purge) })
 	for i, u := range left {
