@@ -13,6 +13,7 @@ import (
 	"os"
 	"time"
 
+	"ayder/bench/events"
 	"ayder/bench/result"
 )
 
@@ -35,7 +36,7 @@ var (
 
 func main() {
 	flag.Parse()
-	t := &traffic{began: time.Now(), events: newEvents(), latencies: result.NewWaits()}
+	t := &traffic{began: time.Now(), events: events.New(), latencies: result.NewWaits()}
 	time.AfterFunc(*warmup+*duration+time.Minute, func() {
 		log.Fatalf("timed out: %d consumers joined, %d messages sent, %d received",
 			t.joined.Load(), t.sent.Load(), t.received.Load())

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ayder/bench/events"
 	"ayder/bench/procfs"
 	"ayder/bench/result"
 )
@@ -34,7 +35,7 @@ type traffic struct {
 func (t *traffic) newConsumer() func(value []byte) {
 	join := sync.OnceFunc(func() { t.joined.Add(1) })
 	return func(value []byte) {
-		at := timeOf(value)
+		at := must(events.TimeOf(value))
 		if at == probe {
 			join()
 			return
@@ -51,7 +52,7 @@ func (t *traffic) send(event []byte, at time.Duration) {
 	if *keyed {
 		key = strconv.AppendInt(nil, rand.Int64N(1e7), 10)
 	}
-	t.producers[rand.N(*clients)](rand.N(*topicCount), key, withTime(event, at))
+	t.producers[rand.N(*clients)](rand.N(*topicCount), key, events.WithTime(event, at))
 }
 
 func (t *traffic) awaitLag(most int64) {

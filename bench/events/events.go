@@ -1,4 +1,5 @@
-package main
+// Package events makes the JSON events that several benchmarks send.
+package events
 
 import (
 	"fmt"
@@ -20,9 +21,9 @@ const eventFormat = `{"due":"0000000000000000","event_id":"%016x%016x","type":%q
 	`AppleWebKit/537.36 (KHTML, like Gecko) Chrome/%d.0.0.0 Safari/537.36","locale":%q,"app_version":"4.%d.%d"},` +
 	`"properties":{"sku":"SKU-%06d","quantity":%d,"price_cents":%d,"currency":%q,"in_stock":true}}`
 
-// newEvents generates a web shop's events of about 590 bytes. They are more than a batch holds, so that compression
+// New generates a web shop's events of about 590 bytes. They are more than a batch holds, so that compression
 // never finds the same one twice.
-func newEvents() (events [][]byte) {
+func New() (events [][]byte) {
 	pick := func(from ...string) string { return from[rand.N(len(from))] }
 	for range 1 << 15 {
 		events = append(events, fmt.Appendf(nil, eventFormat, rand.Uint64(), rand.Uint64(),
@@ -37,12 +38,15 @@ func newEvents() (events [][]byte) {
 	return events
 }
 
-func withTime(event []byte, at time.Duration) []byte {
+// WithTime returns a copy of an event with that time.
+func WithTime(event []byte, at time.Duration) []byte {
 	event = slices.Clone(event)
 	_ = strconv.AppendInt(event[:timeFrom], int64(at)+timeBase, 10)
 	return event
 }
 
-func timeOf(event []byte) time.Duration {
-	return time.Duration(must(strconv.ParseInt(string(event[timeFrom:timeTo]), 10, 64)) - timeBase)
+// TimeOf returns what WithTime has put into an event.
+func TimeOf(event []byte) (time.Duration, error) {
+	n, err := strconv.ParseInt(string(event[timeFrom:timeTo]), 10, 64)
+	return time.Duration(n - timeBase), err
 }
