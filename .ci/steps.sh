@@ -19,7 +19,7 @@ extra damage 60
 extra new-seeds 170
 extra releases 100
 extra old-tests 300
-extra s3 50
+extra s3 130
 extra routed 150
 extra console 70
 extra clients 70
@@ -45,7 +45,7 @@ release planted-seeds 2400
 # The slow tests of these packages, and those with these words in their names, have extra steps of their own. The
 # other steps leave them out.
 readonly own_step_packages='^ayder/(api/internal/console|test/(clients|compat|manual)|tools/(damagetest|senders|streams))$'
-readonly own_step_tests='RealS3|OldRelease|LibrariesRunPrograms'
+readonly own_step_tests='RealS3|SQLEngines|OldRelease|LibrariesRunPrograms'
 
 # The slow tests of whole servers are too many for the step slow. It has those that protect acknowledged writes where
 # the simulation cannot, in real processes and on real disks, those that bound what a write costs, and the main ones of
@@ -164,7 +164,7 @@ step_s3() {
 	need conda_forge minio minio minio-server
 	need conda_forge seaweedfs weed seaweedfs
 	need install_parquet
-	tests_named RealS3
+	tests_named 'RealS3|SQLEngines'
 }
 
 step_routed() { AYDER_TEST_ROUTED=1 all_tests ./api; }

@@ -1,0 +1,100 @@
+package integration
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"ayder/backup/objstore"
+	"ayder/server/servertest"
+	"ayder/test/testkit"
+)
+
+// tallyStore counts the requests to a store.
+type tallyStore struct {
+	store                  objstore.Store
+	puts, listings, others atomic.Int64
+}
+
+func (s *tallyStore) Put(ctx context.Context, name string, data []byte, once bool) error {
+	s.puts.Add(1)
+	return s.store.Put(ctx, name, data, once)
+}
+
+func (s *tallyStore) Walk(ctx context.Context, folder string, visit func(objstore.Object) error) error {
+	s.listings.Add(1)
+	return objstore.Walk(ctx, s.store, folder, visit)
+}
+
+func (s *tallyStore) List(ctx context.Context, folder, after string, visit func(objstore.Entry) error) error {
+	s.others.Add(1)
+	return s.store.List(ctx, folder, after, visit)
+}
+
+func (s *tallyStore) Get(ctx context.Context, name string) ([]byte, error) {
+	s.others.Add(1)
+	return s.store.Get(ctx, name)
+}
+
+func (s *tallyStore) Delete(ctx context.Context, name string) error {
+	s.others.Add(1)
+	return s.store.Delete(ctx, name)
+}
+
+// A thousand topics have a file each, and as many have never had a message. Neither a restart nor a look at the status
+// costs a request, and the days pass without an entry in the log.
+func TestIdleTieredTopicsMakeOnlyTheDailyListing(t *testing.T) {
+	testkit.Slow(t)
+	testkit.Bulky(t)
+	t.Parallel()
+	const topics, day = 1000, 24 * time.Hour
+	s := servertest.New(t, servertest.Options{Args: []string{"--tier-to", servertest.TierDir}})
+	directory, err := objstore.Open(s.TierDisk(), objstore.Location{URL: servertest.TierDir})
+	testkit.Must(t, err)
+	store := &tallyStore{store: directory}
+	s.SetTierStore(func() objstore.Store { return store })
+	s.SetClock(s.Now().Truncate(day).Add(day + time.Hour)) // listings are due at midnight
+	s.Start()
+	c := s.Connect(t)
+	c.MustDo(t, "PUT", "/broker/topics/site.*/tier", "")
+	c.MustDoMany(t, 2*topics, "POST", func(i int) (string, string) {
+		return "/broker/topics", fmt.Sprintf(`{"name":"site.%d","partitions":1}`, i)
+	})
+	c.MustDoMany(t, topics, "POST", func(i int) (string, string) {
+		return fmt.Sprintf("/broker/topics/site.%d/produce", i), "x"
+	})
+	s.Pass(2 * time.Hour)
+	testkit.Eventually(t, "all uploads", func() bool {
+		return store.puts.Load() >= topics &&
+			strings.Count(string(c.MustDo(t, "GET", "/broker/tiers", "").Body), `"files":1,`) == topics
+	})
+
+	looks := []string{"/broker/tiers", "/broker/topics/site.7/tier", "/metrics", "/admin/problems"}
+	for days := range int64(3) {
+		logged := s.Broker().Applied()
+		for range 4 { // from 03:00 to 23:00
+			s.Pass(5 * time.Hour)
+			for _, path := range looks {
+				c.MustDo(t, "GET", path, "")
+			}
+		}
+		s.Pass(4 * time.Hour)
+		testkit.Eventually(t, "the daily listing", func() bool { return store.listings.Load() >= (days+1)*topics })
+		if more := s.Broker().Applied() - logged; more > 10 {
+			t.Errorf("an idle day has added %d entries to the log", more)
+		}
+		if days == 1 {
+			testkit.Must(t, s.Stop())
+			s.Start()
+			c = s.Connect(t)
+		}
+	}
+	testkit.Must(t, s.Stop())
+	puts, listings, others := store.puts.Load(), store.listings.Load(), store.others.Load()
+	if puts != topics || listings != 3*topics || others != 0 {
+		t.Errorf("in three days: %d uploads, %d listings and %d other requests", puts, listings, others)
+	}
+}
