@@ -105,13 +105,13 @@ func addTierLosses(l *health.List, s *tier.Status, nowMs uint64) {
 
 func addTierFiles(l *health.List, s *tier.Status) {
 	if len(s.Missing) > 0 && s.State != tier.StatePaused { // then they are probably in another store
-		addTierProblem(l, health.TierMissing, s,
-			fmt.Sprintf("has files that the store has lost or damaged: %d, such as %s", s.MissingFiles, s.Missing[0].Name),
+		which := fmt.Sprintf("%d, such as %s", s.MissingFiles, s.Missing[0].Name)
+		addTierProblem(l, health.TierMissing, s, "has files that the store has lost or damaged: "+which,
 			"the leader uploads them again; find out what has removed them, such as a lifecycle rule")
 	}
 	if len(s.Unknown) > 0 {
-		addTierProblem(l, health.TierUnknown, s,
-			fmt.Sprintf("has files in its folder that the log does not know: %d, such as %s", s.UnknownFiles, s.Unknown[0]),
+		which := fmt.Sprintf("%d, such as %s", s.UnknownFiles, s.Unknown[0])
+		addTierProblem(l, health.TierUnknown, s, "has files in its folder that the log does not know: "+which,
 			"queries read them too; copy away what you need of them, then: ayder topic tier "+s.Topic+" --prune")
 	}
 }

@@ -1,7 +1,6 @@
 package plain
 
 import (
-	"bytes"
 	"cmp"
 	"slices"
 	"strings"
@@ -34,20 +33,12 @@ func newTierRuleAnswer(name string) tierRuleAnswer {
 	return tierRuleAnswer{Topic: name}
 }
 
-// decodeOptional takes an empty body for an empty object.
-func (r *Request) decodeOptional(v any) error {
-	if len(bytes.TrimSpace(r.Body)) == 0 {
-		return nil
-	}
-	return wire.DecodeCommand(r.Body, v)
-}
-
 // PutTier turns tiering on for a topic or a pattern. Settings that the request leaves out stay as they are.
 func PutTier(r *Request) (any, error) {
 	var q struct {
 		UploadMs *uint64 `json:"upload_ms"`
 	}
-	if err := r.decodeOptional(&q); err != nil {
+	if err := r.optionalBody(&q); err != nil {
 		return nil, err
 	}
 	if q.UploadMs != nil && *q.UploadMs > wire.DelayMsMax {
@@ -57,7 +48,8 @@ func PutTier(r *Request) (any, error) {
 	a := newTierRuleAnswer(name)
 	rule, on := tierRuleOf(r.Server.Broker.Engine(), name)
 	setIfGiven(&rule.UploadMs, q.UploadMs)
-	a.Tiered, a.UploadMs, a.Warning = true, uploadMsOf(rule), unitWarning(r.Body, "upload_ms")
+	a.Tiered, a.UploadMs = true, uploadMsOf(rule)
+	a.Warning = unitWarning(r.Body, "upload_ms")
 	if on && a.Topic != "" && rule.Glob != "" && q.UploadMs == nil { // a rule of its own would leave the pattern
 		a.Pattern = r.visiblePattern(rule.Glob)
 		return a, r.Confirm()
@@ -85,7 +77,7 @@ func ResumeTier(r *Request) (any, error) {
 		OK      ok  `json:"ok"`
 		Resumed int `json:"resumed"`
 	}
-	if err := r.decodeOptional(&struct{}{}); err != nil {
+	if err := r.optionalBody(&struct{}{}); err != nil {
 		return nil, err
 	}
 	topics, err := r.Server.Tiers.Resume(r.Call, r.Path["topic"])
@@ -98,7 +90,7 @@ func PruneTier(r *Request) (any, error) {
 		OK      ok       `json:"ok"`
 		Deleted []string `json:"deleted"`
 	}
-	if err := r.decodeOptional(&struct{}{}); err != nil {
+	if err := r.optionalBody(&struct{}{}); err != nil {
 		return nil, err
 	}
 	files, err := r.Server.Tiers.Prune(r.Call, r.Path["topic"])

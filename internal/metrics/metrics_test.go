@@ -50,7 +50,10 @@ func fullSample() *Sample {
 			{Kind: "schedule", Name: "s", Skipped: 1},
 			{Kind: "push", Name: "t/g", Paused: true, LastSuccessMs: 1500},
 		},
-		Push:   &Push{},
+		Push: &Push{},
+		Tiering: &Tiering{
+			Topics: []TieredTopic{{Topic: "t", LagMs: 1500}}, ByState: map[string]int{"running": 1}, Work: &TierWork{},
+		},
 		Backup: &Backup{},
 
 		Problems:     &health.List{},

@@ -38,8 +38,8 @@ export function withQuery(path, query = {}) {
 }
 
 // Only the leader knows a group's members or how a pipeline is doing, so these reads ask for its answer. Searches and
-// queries need only the log, and stay on this node.
-const leaderKnows = /^\/(kv\/|broker\/(topics|groups|pipelines|schemas|queues(?!\/.+\/.+\/push$)))/;
+// queries need only the log, and stay on this node. The status of a push or of tiering always comes from the leader.
+const leaderKnows = /^\/(kv\/|broker\/(topics(?!\/.+\/tier$)|groups|pipelines|schemas|queues(?!\/.+\/.+\/push$)))/;
 let ownCopy = false; // the leader cannot be asked through this node
 
 // leaderTrouble finds out whether a node in that role gets the leader's answers. It returns the failure, or null.
