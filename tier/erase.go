@@ -110,7 +110,7 @@ func (s *Service) erasureObstacle(b Log, g erasureGoal) string {
 	case known.folder.elsewhere:
 		return reasonElsewhere
 	case known.erasures == known.erasureTried && !known.folder.holdsOnlyKnown():
-		return "its folder has files that the server does not know: delete them with ayder topic tier --prune"
+		return "its folder has files that the server does not know: delete them with ayder topic tier TOPIC --prune"
 	}
 	return ""
 }

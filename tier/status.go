@@ -22,9 +22,9 @@ const (
 const (
 	reasonNoStore = "the leader has no tier store: start every node with --tier-to"
 	reasonForked  = "the log was restored or cut, and the original server may still use these files: " +
-		"once it does not, run ayder topic tier --resume"
+		"once it does not, run ayder topic tier TOPIC --resume"
 	reasonElsewhere = "none of its files is in the store: check that --tier-to is the same place on every node, " +
-		"and run ayder topic tier --resume, which uploads what is missing"
+		"and run ayder topic tier TOPIC --resume, which uploads what is missing"
 )
 
 // From these shares of a limit of retention on, waiting messages are at risk. An upload is due at a half.
