@@ -120,13 +120,16 @@ func (s splitter) store() (_ reply, err error) {
 	if s.kind == ackNDJSON && (at.apart() || (at.known > 0 && x.dedupes())) {
 		a.kind = ackSplit
 	}
-	found := at.known - known // the next loop may go on with at as soon as this one has answered
+	found, last := at.known-known, at.left == 0 // the next loop may go on with at as soon as this one has answered
 	r, err := l.appended(x, partitions[0], to, got, &a)
 	if err != nil { // all were there before, and are looked up again
 		x.flags = flags
 		at.forget(slices.Concat(messages...))
 	} else if a.kind == ackSplit {
 		l.counters.Duplicates.Add(uint64(found))
+	}
+	if last && s.kind == ackNDJSON {
+		r = l.recycle(x, r)
 	}
 	return r, err
 }
