@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -143,15 +144,15 @@ func TestBatchesGrowForManyPartitions(t *testing.T) {
 	}
 }
 
-func TestNumbersAreReadAsByTheLibrary(t *testing.T) {
-	for _, text := range []string{
+func TestAnAckIsReadAsByTheLibrary(t *testing.T) {
+	for _, numbers := range []string{
 		"[]", "[0]", "[1,23,456]", "[ 1, 2 ]", "[18446744073709551615]", "[18446744073709551616]",
-		"[-1]", "[1.5]", "[[1]]", "null", "7", "123", `"1"`, "{}",
+		"[-1]", "[1.5]", "[[1]]", "[1", "null", "7",
 	} {
-		var got numbers
-		var want []uint64
-		gotErr, wantErr := json.Unmarshal([]byte(text), &got), json.Unmarshal([]byte(text), &want)
-		if !slices.Equal(got, want) || (gotErr == nil) != (wantErr == nil) {
+		text := `{"warning":",\"offsets\":[5]","offsets":` + numbers + `,"partitions":[3,4],"count":2}`
+		var got, want ack
+		gotErr, wantErr := got.decode([]byte(text)), json.Unmarshal([]byte(text), &want)
+		if (gotErr == nil) != (wantErr == nil) || (gotErr == nil && !reflect.DeepEqual(got, want)) {
 			t.Errorf("%s: %v, %v", text, got, gotErr)
 		}
 	}

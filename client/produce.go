@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -147,32 +146,34 @@ type ack struct {
 	Durable     bool
 	Duplicate   bool
 	Count       int
-	FirstOffset uint64  `json:"first_offset"`
-	Offsets     numbers // only if the messages are in several partitions
-	Partitions  numbers
+	FirstOffset uint64   `json:"first_offset"`
+	Offsets     []uint64 // only if the messages are in several partitions
+	Partitions  []uint64
 }
 
-// numbers is an array with a number for each message. Reflection would take a tenth of a busy producer's time.
-type numbers []uint64
+// decode overwrites body. It reads the arrays itself: encoding/json would take a tenth of a busy producer's time.
+func (a *ack) decode(body []byte) error {
+	a.Offsets, body = cutNumbers(body, `,"offsets":[`)
+	a.Partitions, body = cutNumbers(body, `,"partitions":[`)
+	return json.Unmarshal(body, a)
+}
 
-// UnmarshalJSON gets valid JSON. It leaves all but the form that the server writes to the library.
-func (ns *numbers) UnmarshalJSON(text []byte) error {
-	all, n := make([]uint64, 0, bytes.Count(text, []byte(","))+1), uint64(0)
-	for _, c := range text[1:] {
-		switch {
-		case c-'0' <= 9 && n < math.MaxUint64/10:
-			n = 10*n + uint64(c-'0')
-		case (c == ',' || c == ']') && len(text) > len("[]"):
-			all, n = append(all, n), 0
-		default:
-			return json.Unmarshal(text, (*[]uint64)(ns))
+// cutNumbers removes the member that begins so, if it has the form that the server writes.
+func cutNumbers(body []byte, begin string) (numbers []uint64, rest []byte) {
+	before, after, _ := bytes.Cut(body, []byte(begin))
+	text, after, found := bytes.Cut(after, []byte("]"))
+	if !found {
+		return nil, body
+	}
+	numbers = make([]uint64, 0, bytes.Count(text, []byte(","))+1)
+	for digits := range bytes.SplitSeq(text, []byte(",")) {
+		n, err := strconv.ParseUint(string(digits), 10, 64)
+		if err != nil {
+			return nil, body
 		}
+		numbers = append(numbers, n)
 	}
-	if text[0] != '[' {
-		return json.Unmarshal(text, (*[]uint64)(ns))
-	}
-	*ns = all
-	return nil
+	return numbers, append(before, after...)
 }
 
 func (a *ack) position(i int) Position {

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -68,7 +67,7 @@ func (w *window) attemptFailed(b *batch, q *Request, err error) {
 func (w *window) store(ctx context.Context, q *Request) (a ack, err error) {
 	read := func(resp *http.Response) error {
 		body, err := io.ReadAll(resp.Body)
-		if err == nil && json.Unmarshal(body, &a) != nil {
+		if err == nil && a.decode(body) != nil {
 			return fmt.Errorf("decode the response of %s: %w", q.Path, io.ErrUnexpectedEOF)
 		}
 		return err
