@@ -1,7 +1,15 @@
 package main
 
-import "ayder/client"
+import (
+	"net/http"
+	"net/url"
 
+	"ayder/client"
+)
+
+const fillBatch = 5000
+
+// fillAyder sends raw lines, which are stored uncompressed like Kafka's. A producer's would shrink as no real ones do.
 func fillAyder(address, topic string, count int) error {
 	c, err := client.New(address, client.Options{Token: "dev"})
 	if err != nil {
@@ -10,13 +18,18 @@ func fillAyder(address, topic string, count int) error {
 	if err := c.CreateTopic(ctx, topic, 1); err != nil {
 		return err
 	}
-	p := c.NewProducer(ctx, topic, client.ProducerOptions{})
-	for i := range count {
-		if err := p.Send(ctx, client.Message{Value: numbered(i)}); err != nil {
-			return err
-		}
+	q := client.Request{
+		Method: http.MethodPost, Path: "/broker/topics/" + topic + "/produce-ndjson",
+		Query: url.Values{"format": {"raw"}}, AutoKey: true,
 	}
-	return p.Flush(ctx)
+	for first := 0; first < count && err == nil; first += fillBatch {
+		q.Body = nil
+		for i := first; i < min(first+fillBatch, count); i++ {
+			q.Body = append(append(q.Body, numbered(i)...), '\n')
+		}
+		_, err = c.Do(ctx, q)
+	}
+	return err
 }
 
 func readAyder(address, topic, group string, t *tally) error {
