@@ -70,7 +70,8 @@ func count[T any](list []T, is func(T) bool) int {
 	return len(list) - len(slices.DeleteFunc(slices.Clone(list), is))
 }
 
-func (r *record) disturbanceTable(_ *lab, b *strings.Builder) {
+// writeRepeats says what was measured more than once.
+func (r *record) writeRepeats(b *strings.Builder) {
 	var rows [][]string
 	for _, name := range namesOf(pagePlan) {
 		if runs := r.Parts[name].Runs; len(runs) > 0 {
@@ -87,6 +88,6 @@ func (r *record) disturbanceTable(_ *lab, b *strings.Builder) {
 		}
 	}
 	if len(again) > 0 {
-		fmt.Fprintf(b, "Parts run more than once, of which the last run counts: %s.\n", strings.Join(again, ", "))
+		fmt.Fprintf(b, "Parts run more than once, of which the last run counts: %s.\n\n", strings.Join(again, ", "))
 	}
 }

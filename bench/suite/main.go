@@ -66,6 +66,7 @@ type settings struct {
 	brief    bool          // leave out the servers and loads that the page does not show
 	shrink   int           // divides the sizes of the tools
 	publish  string        // a run.json to publish, instead of measuring
+	amend    bool          // it replaces only its own parts
 	warmup   time.Duration
 	pause    time.Duration
 	out      string
@@ -102,6 +103,7 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	extras := f.Bool("extras", false, "also measure the servers and loads that the page does not show")
 	f.IntVar(&s.shrink, "shrink", 1, "divide the numbers of keys, topics, jobs and records by this")
 	f.StringVar(&s.publish, "publish", "", "measure nothing, and publish this run.json `file` in the repository -out")
+	f.BoolVar(&s.amend, "amend", false, "with -publish, keep the published parts that the run lacks")
 	f.StringVar(&s.tools, "tools", "", "`directory` with the other programs that bench/run.sh builds")
 	f.DurationVar(&s.warmup, "warmup", 300*time.Millisecond, "before each measurement")
 	f.DurationVar(&s.pause, "pause", 50*time.Millisecond, "after each measurement, for what the load has left to do")
@@ -167,7 +169,7 @@ func run(ctx context.Context, args []string, log io.Writer) error {
 		return err
 	}
 	if s.publish != "" {
-		return publish(s.publish, s.out, s.quick, log)
+		return publish(s.publish, s.out, s.quick, s.amend, log)
 	}
 	l, err := newLab(ctx, s, log)
 	if err != nil {

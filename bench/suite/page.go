@@ -55,12 +55,12 @@ func (r record) render(w io.Writer) error {
 		"report":       func(name string) string { p, _ := findPart(name); return text(p.report) },
 		"peers":        func() string { return text(reportPeers) },
 		"losses":       func() string { return text(reportLosses) },
-		"disturbances": func() string { return text(r.disturbanceTable) },
+		"amendments":   r.amendments,
 		"emulation":    func() any { return emulation },
 		"stealMax":     func() int { return stealPercentMax },
 		"ownStealMax":  func() int { return ownDiskStealPercentMax },
 		"compilingMax": func() int { return compilingPercentMax },
-		"clients":      func() []string { return pausesClients },
+		"clients":      func() []string { return ownPausesClients },
 		"pause":        pause,
 		"fsync":        func() string { return millis(l.find("produce", disk, diskLoad).latency.P50) },
 		"most":         l.most,
@@ -124,6 +124,20 @@ func (r record) minutes() (all float64) {
 	return all
 }
 
+// amendments names the parts that are of a later run.
+func (r record) amendments() (list []string) {
+	parts := map[string][]string{}
+	for _, name := range namesOf(pagePlan) {
+		if p, _ := findPart(name); r.Parts[name].Origin != "" {
+			parts[r.Parts[name].Origin] = append(parts[r.Parts[name].Origin], "`"+p.name+"` ("+p.title+")")
+		}
+	}
+	for _, origin := range slices.Sorted(maps.Keys(parts)) {
+		list = append(list, fmt.Sprintf("Measured later, with %s: %s.", origin, strings.Join(parts[origin], ", ")))
+	}
+	return list
+}
+
 // problems lists what a reader has to know before trusting the figures.
 func (r record) problems() (list []string) {
 	for _, name := range append(namesOf(pagePlan), librariesPart) { // Its figures are among the losses.
@@ -141,13 +155,22 @@ func (r record) problems() (list []string) {
 			}
 			for cause, n := range run.Result.Errors {
 				if n > 0 { // wrk lists every cause
-					failed[fmt.Sprintf("to %s **failed** (%s; load: %s)", run.Server, cause, run.Load)] += n
+					failed[failure(run, cause)] += n
 				}
 			}
 		}
 		for _, how := range slices.Sorted(maps.Keys(failed)) {
-			list = append(list, fmt.Sprintf("Part `%s`: %s requests %s.", name, whole(float64(failed[how])), how))
+			list = append(list, fmt.Sprintf("Part `%s`: "+how, name, whole(float64(failed[how]))))
 		}
 	}
 	return list
+}
+
+// failure is a sentence with a place for the number of requests.
+func failure(run sample, cause string) string {
+	if run.Part == httpPart && cause == "unanswered" {
+		return "at " + run.Load + "/s, the cluster left %s requests **unanswered**."
+	}
+	how := fmt.Sprintf("to %s **failed** (%s; load: %s).", run.Server, cause, run.Load)
+	return "%s requests " + strings.ReplaceAll(how, "%", "%%")
 }

@@ -39,7 +39,8 @@ func madeUpRun() *record {
 			Server: &result.Server{CPU: result.CPU{PerMillionS: 8}},
 		})
 	}
-	add(httpPart, threePlain, flatOut, 60_000, 6000)
+	add(httpPart, threePlain, offered(10_000), 10_000, 6000)
+	add("cluster", threePlain, "400", 60_000, 6000)
 	for server, rate := range map[string]float64{uring: 1000, floor: 1200, redis: 1050, nats: 500} {
 		add("produce", server, "64", rate, 0)
 	}
@@ -77,8 +78,8 @@ func TestPageOfAWholeRun(t *testing.T) {
 	}
 	page := string(files[pageFile])
 	checkText(t, page, true,
-		"| flat out | 60,000 | 6.0 | 9.0 |", "took 28 minutes", "a node lacked afterwards: 0.",
-		"| Java | 212 (212) | 1,205 (1,205) |",
+		"| 10,000 | 10,000 | 6.0 | 9.0 |", "took 28 minutes", "a node lacked afterwards: 0.",
+		"| Go | 212 (212) | 1,205 (1,205) |",
 		"Ayder 0.4.0 (01234567)", "| 20,000/s | Ayder, Go library | 20,000 | 8.0 | – | – | 0.25 |",
 		"--- |\n| single writes, one node | minimal C server | 64 connections (1.2×) |\n"+
 			"| p50 latency, franz-go | Kafka (no fsync) | 50,000/s (1.5×) |\n\n")
@@ -90,12 +91,12 @@ func TestPageOfAWholeRun(t *testing.T) {
 func TestSingleWritesShowTheirMedianAndRange(t *testing.T) {
 	l := &lab{log: io.Discard}
 	for round, rate := range []float64{60_000, 35_000, 40_000} {
-		l.addSample(httpPart, cell{server: threePlain, load: flatOut}, round,
+		l.addSample(httpPart, cell{server: threePlain, load: offered(50_000)}, round,
 			&result.Result{RequestsPerS: rate, MessagesPerS: rate})
 	}
 	var b strings.Builder
 	reportHTTP(l, &b)
-	checkText(t, b.String(), true, "| flat out | 40,000 |", "| 35 k to 60 k |")
+	checkText(t, b.String(), true, "| 50,000 | 40,000 |", "| 35 k to 60 k |")
 	checkText(t, b.String(), false, missing+" to")
 }
 
@@ -109,6 +110,11 @@ func TestTheHeadlineHasARateThatEveryRoundHeld(t *testing.T) {
 	}
 	if got := heldRate(l); got != 30_000 {
 		t.Error(got)
+	}
+	l.addSample(httpPart, cell{server: threePlain, load: offered(30_000)}, 1,
+		&result.Result{RequestsPerS: 30_000, Latency: result.Percentiles{P99: 500_000}})
+	if got := heldRate(l); got != 10_000 {
+		t.Error("with a backlog in one round:", got)
 	}
 }
 
@@ -151,14 +157,15 @@ func TestPageShowsDoubtfulFigures(t *testing.T) {
 	http.LeaderMoved = true
 	r.Parts[librariesPart] = partRecord{Error: "no npm"}
 	r.Parts["pauses"] = partRecord{Stolen: 21}
-	http.Errors = map[string]int64{"503": 7, "socket": 0}
+	http.Errors = map[string]int64{"503": 7, "socket": 0, "unanswered": 3}
 	checkText(t, pageOf(t, r), false, "(socket;")
 	r.figures().results(loadPart, kafkaFranz, offered(headlineRate))[0].CompilerS = 5
 	r.figures().results(shapesPart, kafkaFranz, shapes[0].name)[0].CompilerS = 4
 	checkText(t, pageOf(t, r), true,
-		"| flat out † |", "| `http` | 1 | 1 | 1 | 1 |", "7 requests to ayder ×3 **failed** (503; load: flat out)",
-		kafkaFranz+" (JIT busy) | 20,000 | 4.0 |", "**leader changed** (load: flat out)", "`libraries` **failed**",
+		"| 10,000 † |", "| `http` | 1 | 1 | 1 | 1 |", "7 requests to ayder ×3 **failed** (503; load: 10,000)",
+		kafkaFranz+" (JIT busy) | 20,000 | 4.0 |", "**leader changed** (load: 10,000)", "`libraries` **failed**",
 		"| p50 latency, franz-go | Kafka (no fsync) | 50,000/s (1.5×) |", "**disturbed** part `pauses`: 21%",
+		"at 10,000/s, the cluster left 3 requests **unanswered**.",
 		kafkaFranz+" | 50,000 | – | – |", "| server CPU, franz-go | Kafka (no fsync) | 20,000/s (2.0×) |")
 	if dots := strings.Count(string(loadChart(r.figures())), "<circle"); dots != 4 {
 		t.Errorf("the chart has %d dots, want Ayder's four", dots)

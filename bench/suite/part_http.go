@@ -4,30 +4,30 @@ import (
 	"errors"
 	"slices"
 	"strings"
+
+	"ayder/bench/result"
 )
 
-const httpAbout = "Three nodes, 400 connections, and one 64-byte message per request, flat out and at fixed rates. " +
-	"Each load gets a new cluster."
+const httpAbout = "Three nodes, 400 connections, and one 64-byte message per request, at fixed rates. " +
+	"Each rate gets a new cluster."
 
 const (
 	httpPart      = "http"
 	httpDurations = 60
 	flatOut       = "flat out"
+
+	// heldP99Micros is far above a commit's time. Beyond it, requests have queued because the cores were full.
+	heldP99Micros = 100_000
 )
 
-// httpRates are requests a second, and 0 is a closed loop.
-var httpRates = []int{10_000, 30_000, headlineRate, 0}
+// httpRates are requests a second. The part cluster has the closed loop.
+var httpRates = []int{10_000, 30_000, headlineRate}
 
-func offered(rate int) string {
-	if rate == 0 {
-		return flatOut
-	}
-	return whole(float64(rate))
-}
+func offered(rate int) string { return whole(float64(rate)) }
 
 func runHTTP(l *lab) (err error) {
 	for round := range l.rounds {
-		for _, rate := range slices.Backward(httpRates) { // Repeats are limited, so the headline figures go first.
+		for _, rate := range httpRates {
 			c := closedCell(threePlain, benchClient, 400)
 			c.load, c.args = offered(rate), append(c.args, words("-rate", rate, "-d", httpDurations*l.duration)...)
 			measure := func() error { return l.measureWhenIdle(httpPart, []cell{c}, round) }
@@ -50,12 +50,16 @@ func reportHTTP(l *lab, b *strings.Builder) {
 	}, rows)
 }
 
-// heldRate is the highest fixed rate that every round has kept, or else the lowest. Beyond it, latency only shows how
-// long the run was.
+// heldRate is the highest fixed rate that every round has kept without a backlog, or else the lowest. Beyond it,
+// latency shows the machine's limit, and how long the run was.
 func heldRate(l *lab) int {
 	held := httpRates[0]
 	for _, rate := range httpRates {
-		if rate > held && l.find(httpPart, threePlain, offered(rate)).slowestPerS >= keptShare*float64(rate) {
+		rounds := l.results(httpPart, threePlain, offered(rate))
+		behind := func(r *result.Result) bool {
+			return r.RequestsPerS < keptShare*float64(rate) || r.Latency.P99 > heldP99Micros
+		}
+		if len(rounds) > 0 && !slices.ContainsFunc(rounds, behind) {
 			held = rate
 		}
 	}

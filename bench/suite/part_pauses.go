@@ -36,8 +36,10 @@ const pausesAbout = "Real clients with their default settings and all three addr
 var linesJava []byte
 
 var (
-	pausesClients = []string{"ayder produce", "Go", "Python", "TypeScript", "franz-go", "Java"}
-	pausesFaults  = []string{"kill", "cut"}
+	// Only these are on the page. docs/guide/kafka.md has the pauses of Kafka clients, in more faults.
+	ownPausesClients = []string{"ayder produce", "Go", "Python", "TypeScript"}
+	pausesClients    = slices.Concat(ownPausesClients, []string{"franz-go", "Java"})
+	pausesFaults     = []string{"kill", "cut"}
 )
 
 // lineClient is a program that writes each line of its input, and prints a line once that is acknowledged.

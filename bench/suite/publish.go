@@ -22,19 +22,23 @@ const (
 )
 
 // publish puts a run into the repository at root, in place of all that the last one left. Nothing is written if the run
-// is refused.
-func publish(file, root string, quick bool, log io.Writer) error {
+// is refused. With amend, its parts replace only those of the published run.
+func publish(file, root string, quick, amend bool, log io.Writer) error {
 	r, err := readRecord(file)
 	if err != nil {
 		return err
 	}
 	// The published run was complete by the plan of its day, and its pages can always be made again.
-	if contents(file) != contents(filepath.Join(root, resultsDir, recordFile)) {
-		err := r.checkComplete(quick)
-		if !quick { // A trial may be of uncommitted changes.
-			err = errors.Join(r.checkServer(), err)
+	if published := filepath.Join(root, resultsDir, recordFile); contents(file) != contents(published) {
+		if err := r.checkServer(); err != nil && !quick { // A trial may be of uncommitted changes.
+			return err
 		}
-		if err != nil {
+		if amend {
+			if r, err = r.amending(published); err != nil {
+				return err
+			}
+		}
+		if err := r.checkComplete(quick); err != nil {
 			return err
 		}
 	}
@@ -83,8 +87,24 @@ func (r *record) checkServer() error {
 	return nil
 }
 
-// checkComplete refuses a run that lacks a part, because nothing is ever filled up from another run.
-// What a quick run has measured does not count.
+// amending returns the run in a file with the parts of r in place of its own. They say where they are from. Each part
+// has all the systems that it compares, so no comparison spans two runs.
+func (r *record) amending(file string) (*record, error) {
+	older, err := readRecord(file)
+	if err != nil {
+		return nil, err
+	}
+	for name, p := range r.Parts {
+		if !slices.Contains(namesOf(pagePlan), name) {
+			return nil, fmt.Errorf("part %s cannot be published alone: only those of %s can", name, publishedPage)
+		}
+		p.Origin = r.origin()
+		older.Parts[name] = p
+	}
+	return older, nil
+}
+
+// checkComplete refuses a run that lacks a part. What a quick run has measured does not count.
 func (r *record) checkComplete(quick bool) error {
 	lacking := slices.DeleteFunc(namesOf(releasePlan), func(name string) bool {
 		return r.Parts[name].Rounds > 0 && r.Parts[name].Quick == quick
@@ -93,7 +113,8 @@ func (r *record) checkComplete(quick bool) error {
 		return fmt.Errorf("the run lacks parts: measure PARTS=%q into the same OUT", strings.Join(lacking, " "))
 	}
 	l := r.figures()
-	if l.find(httpPart, threePlain, flatOut).rounds == 0 || peakRate(l, ayderNative) == 0 {
+	held := l.find(httpPart, threePlain, offered(heldRate(l)))
+	if flatOutWrites(l, threePlain).rounds == 0 || held.rounds == 0 || peakRate(l, ayderNative) == 0 {
 		return fmt.Errorf("the run lacks the figures that the README quotes: %s says why", reportFile)
 	}
 	return nil
@@ -102,6 +123,10 @@ func (r *record) checkComplete(quick bool) error {
 // headlinePattern matches the README's table of figures.
 var headlinePattern = regexp.MustCompile(`(?m)^\| Benchmark \|.*\n(\|.*\n)*\n`)
 
+func flatOutWrites(l *lab, server string) summary {
+	return l.find("cluster", server, closedLoad(benchClient, 400))
+}
+
 // renewHeadline returns the README with this run's table.
 func (r *record) renewHeadline(readme string) ([]byte, error) {
 	text := contents(readme)
@@ -109,13 +134,19 @@ func (r *record) renewHeadline(readme string) ([]byte, error) {
 		return nil, fmt.Errorf("%s has no table that matches %s", readme, headlinePattern)
 	}
 	l := r.figures()
-	fixed, held := offered(headlineRate)+" offered", offered(heldRate(l))
-	rows := [][]string{
-		l.find(httpPart, threePlain, flatOut).latencyRow("Single HTTP writes, three nodes, flat out"),
-		l.find(httpPart, threePlain, held).latencyRow("The same, " + held + " offered"),
+	var rows [][]string
+	for _, of := range []system{{"Ayder", threePlain}, {"minimal C server", floorThree}, {natsSynced, natsR3}} {
+		s := flatOutWrites(l, of.server) // Its latency is only the queue of a full machine.
+		rows = append(rows, []string{"Single writes, flat out: " + of.name + s.dagger, whole(s.messagesPerS), "", ""})
 	}
+	fixed, held := offered(headlineRate)+" offered", offered(heldRate(l))
+	rows = append(rows, l.find(httpPart, threePlain, held).latencyRow("Single writes, "+held+" offered: Ayder"))
 	for _, system := range trafficSystems {
-		rows = append(rows, loadPoint(l, system, headlineRate).latencyRow("End to end, "+fixed+": "+system))
+		name := "End to end, " + fixed + ": " + system
+		if system == ayderFranz {
+			name = strings.Replace(name, "Ayder", "Ayder with `--kafka-compressed-fetch`", 1)
+		}
+		rows = append(rows, loadPoint(l, system, headlineRate).latencyRow(name))
 	}
 	var b strings.Builder
 	table(&b, []string{"Benchmark", "Messages/s", "p50 ms", "p99 ms"}, rows)

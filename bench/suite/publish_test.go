@@ -20,11 +20,11 @@ func newRepository(t *testing.T) string {
 	return root
 }
 
-func publishRun(t *testing.T, r *record, root string) error {
+func publishRun(t *testing.T, r *record, root string, more ...string) error {
 	t.Helper()
 	out := t.TempDir()
 	testkit.Must(t, r.save(out))
-	return run(t.Context(), []string{"-publish", filepath.Join(out, recordFile), "-out", root}, io.Discard)
+	return run(t.Context(), append(more, "-publish", filepath.Join(out, recordFile), "-out", root), io.Discard)
 }
 
 // publishedIn returns all files below root, by their paths there.
@@ -61,7 +61,9 @@ func TestPublishReplacesTheWholePage(t *testing.T) {
 	files := publishedIn(t, root)
 	checkText(t, files[picturesDir+"/"+loadChartFile], true, "<svg")
 	readme := files[readmeFile]
-	checkText(t, readme, true, "Before.\n\n| Benchmark |", "flat out | 60,000 | 6.0 | 9.0 |", "| 4.0 | 9.0 |\n\nAfter.")
+	checkText(t, readme, true, "Before.\n\n| Benchmark |", "flat out: Ayder | 60,000 |  |  |",
+		"10,000 offered: Ayder | 10,000 | 6.0 | 9.0 |", "`--kafka-compressed-fetch`, franz-go |",
+		"| 4.0 | 9.0 |\n\nAfter.")
 	testkit.Must(t, os.WriteFile(filepath.Join(root, picturesDir, "old.svg"), []byte("<svg"), 0o644))
 	r.Parts["produce"] = partRecord{Rounds: 1}
 	testkit.Must(t, publishRun(t, r, root))
@@ -73,6 +75,22 @@ func TestPublishReplacesTheWholePage(t *testing.T) {
 	if files[picturesDir+"/old.svg"] != "" {
 		t.Error("the pictures are not those of the last run")
 	}
+}
+
+func TestAnAmendmentReplacesItsPartsAndSaysSo(t *testing.T) {
+	testkit.Slow(t)
+	root, later := newRepository(t), madeUpRun()
+	testkit.Must(t, publishRun(t, madeUpRun(), root))
+	later.Date, later.Host["processor"] = "2002-01-01", "Z8000, 2 cores"
+	later.figures().results(loadPart, ayderNative, offered(headlineRate))[0].Latency.P50 = 1500
+	if publishRun(t, later, root, "-amend") == nil {
+		t.Error("a feature has amended a page that names one origin")
+	}
+	later.Parts = map[string]partRecord{loadPart: later.Parts[loadPart]}
+	testkit.Must(t, publishRun(t, later, root, "-amend"))
+	files := publishedIn(t, root)
+	checkText(t, files[publishedPage], true, "2001-02-03, Z80,", "2002-01-01, Z8000, 2 cores: `load` (Latency")
+	checkText(t, files[readmeFile], true, "flat out: Ayder | 60,000 |", "Go library | 50,000 | 1.5 |")
 }
 
 func TestPublishRefusesBeforeItWrites(t *testing.T) {

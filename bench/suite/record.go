@@ -42,6 +42,7 @@ type partRecord struct {
 	Stolen    float64      `json:"stolen_percent,omitempty"`
 	Quick     bool         `json:"quick,omitempty"`
 	Replaced  int          `json:"replaced,omitempty"` // earlier runs of the part
+	Origin    string       `json:"origin,omitempty"`   // if it has amended a published run
 	Error     string       `json:"error,omitempty"`
 	Printed   string       `json:"printed,omitempty"` // by a tool
 	Facts     result.Facts `json:"facts,omitempty"`
@@ -165,6 +166,10 @@ func (r *record) writeReport(w io.Writer) error {
 		}
 	}
 	table(&b, []string{"part", "rounds", "seconds a measurement", "seconds in all"}, rows)
+	for _, origin := range r.amendments() {
+		b.WriteString(origin + "\n\n")
+	}
+	r.writeRepeats(&b)
 	l.parts = slices.DeleteFunc(l.parts, isFeature)
 	_, err := io.WriteString(w, b.String()+l.report())
 	return err
