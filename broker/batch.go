@@ -434,6 +434,9 @@ func (l *Loop) applied(f *record.Frame, err error) {
 	l.broker.clock.observeFrame(f.TimeMs)
 	l.notifier.applied(f)
 	l.broker.wakeRetention()
+	if tell := l.broker.options.OnApplied; tell != nil {
+		tell()
+	}
 }
 
 // recycle makes a batch whose waiters were all told ready for use again.

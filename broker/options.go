@@ -79,6 +79,8 @@ type Options struct {
 	Runners map[string]RunFunc // by the kind of definition; may be nil
 	Needs   engine.Needs       // what runners have yet to read; may be nil
 
+	OnApplied func() // is called on a loop that has applied a frame; may be nil
+
 	// CheckHome refuses a name that this cluster does not serve. It must not block. Nil means that it serves all.
 	CheckHome func(kind string, name []byte) error
 

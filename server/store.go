@@ -253,7 +253,6 @@ func (st *store) window() *congestion.Window {
 func (st *store) wrote(tookNs int64, _ int) {
 	st.slow.Wrote(tookNs)
 	st.maintenance.Wake()
-	st.tiers.Wake()
 	st.clockAlarm.Ring()
 }
 

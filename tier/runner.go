@@ -79,7 +79,7 @@ func (r *runner) round() {
 		r.term.work.Ring()
 	}
 	if was := r.term.dueAt.Swap(int64(r.dueAt)); int64(r.dueAt) < was-int64(watchEvery) {
-		r.Wake()
+		r.alarm.Ring()
 	}
 }
 

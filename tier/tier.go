@@ -73,7 +73,8 @@ type Service struct {
 	groupBytes int
 
 	term    atomic.Pointer[term] // nil unless this node leads
-	written clock.Alarm          // ends the watcher's rest
+	changed atomic.Bool          // since the watcher's last look began
+	alarm   clock.Alarm          // ends the watcher's rest
 	stats   counters
 }
 
@@ -81,14 +82,20 @@ type Service struct {
 func New(o Options) *Service {
 	o.FileBytes = cmp.Or(o.FileBytes, max(o.Memory.Share(fileBytesMax), fileBytesMin))
 	groupBytes := min(max(o.Memory.Share(groupBytesMax), groupBytesMin), o.FileBytes)
-	return &Service{options: o, groupBytes: groupBytes, written: clock.NewAlarm()}
+	return &Service{options: o, groupBytes: groupBytes, alarm: clock.NewAlarm()}
 }
 
 // HasStore reports whether this node can upload when it leads.
 func (s *Service) HasStore() bool { return s.options.Store != nil }
 
-// Wake says that the log has grown. It does not block, and costs next to nothing.
-func (s *Service) Wake() { s.written.Ring() }
+// Wake says that the state has changed, and must be called after the change. It does not block, and is a single load
+// unless the watcher has looked since the last call.
+func (s *Service) Wake() {
+	if !s.changed.Load() {
+		s.changed.Store(true)
+		s.alarm.Ring()
+	}
+}
 
 // steady is a time that setting the clock does not move.
 func (s *Service) steady() time.Duration {

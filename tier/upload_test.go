@@ -335,6 +335,7 @@ func TestATopicWithALongBacklogOrARefusalStarvesNoOther(t *testing.T) {
 }
 
 func TestADamagedSegmentStopsOnlyItsTopic(t *testing.T) {
+	testkit.Slow(t)
 	n := start(t)
 	n.create("t", 1)
 	n.produce("t", 0, 1)

@@ -30,7 +30,6 @@ type watcher struct {
 	term *term
 	call *broker.Call
 
-	applied   uint64 // the index at the last look; 0 if that has to be repeated
 	skipsSaid map[uint32]bool
 	skipsFrom time.Duration // since when the log has named those topics
 }
@@ -45,13 +44,10 @@ func (s *Service) watch(ctx context.Context, tm *term, b *broker.Broker) {
 		tm.dueAt.Store(int64(never))
 	}
 	w.look()
-	s.options.Clock.Poll(ctx, watchEvery, s.written, func(time.Time) time.Duration {
+	s.options.Clock.Poll(ctx, watchEvery, s.alarm, func(time.Time) time.Duration {
 		rest := time.Duration(tm.dueAt.Load()) - s.steady()
-		if rest <= 0 || b.Applied() != w.applied {
+		if rest <= 0 || s.changed.Load() {
 			w.look()
-			return 0
-		}
-		if b.Options().Cluster != nil { // a commit may come long after this node's write, and Raft wakes anyway
 			return 0
 		}
 		return rest
@@ -60,13 +56,14 @@ func (s *Service) watch(ctx context.Context, tm *term, b *broker.Broker) {
 
 func (w *watcher) look() {
 	e := w.call.Engine
-	w.applied = w.call.Broker().Applied()
+	w.changed.Store(false)
 	var bytes int64
 	var refusal error
 	for t := range e.AllTopics() {
 		m, err := w.manifestOf(t)
 		if err != nil && !errors.Is(err, broker.ErrManifestChanged) && e.TopicByID(t.ID()) != nil {
-			refusal, w.applied = err, 0
+			refusal = err
+			w.Wake() // to try again
 		}
 		if m != nil {
 			w.lookAt(t, m)
