@@ -201,13 +201,25 @@ func (b *Broker) beginEpoch(afterMs uint64) {
 	}
 	epoch.StreamsFrom = b.Engine().StreamsEnd()
 	epoch.Compress = b.Engine().Unused()
-	if end := b.options.RestoredTo; end != nil && afterMs <= end.TimeMs { // nothing was written since
-		epoch.AfterIndex, epoch.RestoredMs = end.Index, epoch.BeganMs
+	if end := b.options.RestoredTo; end != nil && (afterMs <= end.TimeMs || b.noEpochFollows(end)) {
+		epoch.AfterIndex, epoch.AfterMs = end.Index, min(afterMs, end.TimeMs)
+		epoch.RestoredMs = epoch.BeganMs
 	}
 	e := &ownEpoch{LogEpoch: epoch.following(b.NumberedEpochs(), b.clock.wall())}
 	e.wanted.Store(b.options.Cluster != nil || e.RestoredMs != 0)
 	b.epoch.Store(e)
 	b.wakeOwners()
+}
+
+// noEpochFollows reports that the last logged epoch began before a restore. There may be frames since then, because a
+// full disk takes deletions without their epoch.
+func (b *Broker) noEpochFollows(restoredTo *Fork) bool {
+	epochs := b.NumberedEpochs()
+	if len(epochs) == 0 {
+		return false
+	}
+	last := &epochs[len(epochs)-1]
+	return last.AfterMs < restoredTo.TimeMs && (last.RestoredMs == 0 || last.AfterIndex != restoredTo.Index)
 }
 
 // wakeOwners has the loops try the writes again that have stalled for an epoch.

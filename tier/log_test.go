@@ -1,0 +1,43 @@
+package tier_test
+
+import (
+	"testing"
+
+	"ayder/backup"
+	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/tier"
+)
+
+// These tests are about what the log's own upkeep does to tiering: backups, restores, compression and erasing.
+
+// restoredFrom returns a node that has not started, with another's backup and bucket.
+func restoredFrom(original *node, to backup.Target) *node {
+	t := original.t
+	n := newNode(t, original.bucket)
+	_, err := original.Backup().Restore(t.Context(), n.Disk(), servertest.Dir, to, func(_, _ int64) {})
+	testkit.Must(t, err)
+	return n
+}
+
+func TestARestoreIsRememberedThroughAFullDisk(t *testing.T) {
+	original := start(t, "--backup-to="+servertest.BackupDir).withFiles(2)
+	testkit.Must(t, original.Stop())
+	n := restoredFrom(original, backup.Target{})
+	n.Disk().SetSpace(0)
+	n.started().deleteBefore("t", 0, 1)
+	if !n.Broker().EpochIsDue() {
+		t.Fatal("the disk had room for the epoch")
+	}
+	testkit.Must(t, n.Kill())
+	n.Disk().SetSpace(1 << 30)
+	if st := n.started().status("t"); st.State != tier.StatePaused {
+		t.Fatalf("%+v", st)
+	}
+	n.resume("t")
+	for range 2 {
+		n.restart()
+		n.produce("t", 0, 1)
+		n.awaitUploaded("t")
+	}
+}
