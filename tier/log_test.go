@@ -1,7 +1,10 @@
 package tier_test
 
 import (
+	"bytes"
+	"context"
 	"testing"
+	"time"
 
 	"ayder/backup"
 	"ayder/server/servertest"
@@ -39,5 +42,26 @@ func TestARestoreIsRememberedThroughAFullDisk(t *testing.T) {
 		n.restart()
 		n.produce("t", 0, 1)
 		n.awaitUploaded("t")
+	}
+}
+
+func TestEraseLeavesNoNameOfADeletedTopic(t *testing.T) {
+	n := start(t)
+	n.create("secret", 1)
+	n.tier("secret", time.Millisecond)
+	n.produce("secret", 0, 10)
+	n.awaitUploaded("secret")
+	n.client.MustDo(t, "DELETE", "/broker/topics/secret", "")
+	n.bucket.intercept(func(_ context.Context, _, _ string, do func() error) error {
+		time.Sleep(50 * time.Millisecond) // the store is slower than the disk
+		return do()
+	})
+	if kept := n.erase(); kept != "" {
+		t.Fatal(kept)
+	}
+	for _, path := range n.Disk().Paths() {
+		if data, _ := n.Disk().Get(path); bytes.Contains(data, []byte("secret")) {
+			t.Errorf("%s has the name", path)
+		}
 	}
 }

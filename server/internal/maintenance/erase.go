@@ -19,11 +19,11 @@ import (
 
 // Erasing removes from this node's files whatever was deleted before it began:
 //
-//  1. The leader purges the state, and this node applies that. The cleaner takes steps 2 to 4 for compacted topics.
+//  1. The leader purges the state and the files of tiered topics, and this node applies that. The cleaner takes steps 2
+//     to 4 for compacted topics.
 //  2. If the newest frames hold something dead, their segment is sealed, and the leader pads the log beyond it.
 //  3. Both checkpoints are made anew.
 //  4. Every segment that holds something dead is removed or rewritten.
-//  5. This node waits until the leader has done the same with the files of tiered topics, which it began in step 1.
 //
 // Each step leaves a sound log and skips what is done already, so after a crash or an error it is just called again.
 
@@ -77,6 +77,9 @@ func (e *eraser) run() error {
 	if err := e.askLeader(raftlog.Purge); err != nil {
 		return err
 	}
+	if err := e.eraseTiers(); err != nil {
+		return err
+	}
 	if err := m.cleaner.erase(e); err != nil {
 		return err
 	}
@@ -98,13 +101,11 @@ func (e *eraser) run() error {
 	}
 	e.reportSegments(left)
 	e.reportRetained(retained)
-	if err := e.eraseTiers(); err != nil {
-		return err
-	}
 	return e.reportFiles()
 }
 
-// eraseTiers is step 5. If there is work left it asks the leader again, because more may be deleted than in step 1.
+// eraseTiers waits for the leader to erase in the files of tiered topics. That comes before the log, which has the name
+// of a deleted topic while it has files. If there is work left it asks again, because more may be deleted by now.
 func (e *eraser) eraseTiers() error {
 	left, err := e.m.Tiers.Erase(e.m.lifetime, e.m.broker, func() error { return e.askLeader(raftlog.Purge) })
 	for i, u := range left {
