@@ -37,7 +37,7 @@ func (s *Service) BeginErasing() {
 // Erase removes from the store what this node knows to be deleted, and returns what it could not. begin must make the
 // leader call BeginErasing. It blocks, on any node.
 func (s *Service) Erase(ctx context.Context, b Log, begin func() error) ([]Unerased, error) {
-	goals := erasureGoals(b.Engine())
+	goals := s.erasureGoals(b.Engine())
 	if len(goals) == 0 {
 		return nil, nil
 	}
@@ -47,7 +47,7 @@ func (s *Service) Erase(ctx context.Context, b Log, begin func() error) ([]Unera
 	steps, progress := s.stats.erasing.Load(), time.Now()
 	for {
 		before := len(goals)
-		goals = slices.DeleteFunc(goals, func(g erasureGoal) bool { return g.reached(b.Engine()) })
+		goals = slices.DeleteFunc(goals, func(g erasureGoal) bool { return s.isErased(b.Engine(), g) })
 		if now := s.stats.erasing.Load(); len(goals) < before || now != steps {
 			steps, progress = now, time.Now()
 		}
@@ -67,9 +67,9 @@ type erasureGoal struct {
 	floors   floors // nil: the topic is deleted
 }
 
-func erasureGoals(e *engine.Engine) (goals []erasureGoal) {
+func (s *Service) erasureGoals(e *engine.Engine) (goals []erasureGoal) {
 	for m := range e.Manifests() {
-		if g := erasureGoalOf(e, m); !g.reached(e) {
+		if g := erasureGoalOf(e, m); !s.isErased(e, g) {
 			goals = append(goals, g)
 		}
 	}
@@ -87,6 +87,11 @@ func erasureGoalOf(e *engine.Engine, m *engine.Manifest) erasureGoal {
 func (g erasureGoal) reached(e *engine.Engine) bool {
 	m := e.Manifest(g.manifest.Topic)
 	return m == nil || (g.floors != nil && !g.floors.exceed(m.Erased))
+}
+
+// isErased also asks the leader's last listing, because a late request may have brought an erased file back.
+func (s *Service) isErased(e *engine.Engine, g erasureGoal) bool {
+	return g.reached(e) && s.term.Load().factsOf(e.Manifest(g.manifest.Topic)).folder.unknownFiles == 0
 }
 
 // erasureObstacle says why waiting for a goal is pointless, as far as this node knows.

@@ -3,6 +3,7 @@ package tier_test
 import (
 	"bytes"
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -63,5 +64,22 @@ func TestEraseLeavesNoNameOfADeletedTopic(t *testing.T) {
 		if data, _ := n.Disk().Get(path); bytes.Contains(data, []byte("secret")) {
 			t.Errorf("%s has the name", path)
 		}
+	}
+}
+
+func TestEraseIsNotCompleteOverAnUnknownFile(t *testing.T) {
+	n := start(t).withFiles(2)
+	name, before := n.files("t")[0], n.bucket.snapshot()
+	n.deleteBefore("t", 0, 10)
+	n.erase()
+	n.bucket.set(name, before[name]) // as a late request would
+	n.Pass(day)
+	n.await("t", "it is unknown", func(st tier.Status) bool { return st.UnknownFiles == 1 })
+	if kept := n.erase(); !strings.Contains(kept, "--prune") {
+		t.Errorf("kept: %q", kept)
+	}
+	n.prune("t")
+	if kept := n.erase(); kept != "" {
+		t.Error(kept)
 	}
 }
