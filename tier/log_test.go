@@ -3,6 +3,7 @@ package tier_test
 import (
 	"bytes"
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -82,4 +83,50 @@ func TestEraseIsNotCompleteOverAnUnknownFile(t *testing.T) {
 	if kept := n.erase(); kept != "" {
 		t.Error(kept)
 	}
+}
+
+func TestEntriesSurviveReclaimingCompressionAndARestoreToATime(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	original := newNode(t, newBucket(), "--backup-to="+servertest.BackupDir, "--segment-bytes=4MiB",
+		"--compress-after=1s", "--compress-batches=off", "--tier-keep-deleted=0").started().withFiles(1)
+	original.create("filler", 1)
+	grow := func(files int) {
+		for range files {
+			for range 3 {
+				original.produce("filler", 0, 40, bytes.Repeat([]byte("."), 20<<10)...)
+			}
+			original.produce("t", 0, 10)
+			original.awaitUploaded("t")
+			original.Pass(time.Minute)
+		}
+	}
+	grow(7)
+	original.deleteBefore("t", 0, 20)
+	original.deleteBefore("filler", 0, 200)
+	original.awaitHolds("t", span(20, 80))
+	original.erase() // rewrites the segments that have the entries
+	grow(2)
+	then := original.Now()
+	original.Pass(time.Minute)
+	grow(2)
+	testkit.Eventually(t, "segments are compressed", func() bool {
+		original.Pass(time.Second)
+		metrics := original.client.MustDo(t, "GET", "/metrics", "")
+		return !strings.Contains(string(metrics.Body), "\nayder_log_compressed_bytes 0\n")
+	})
+	if pruned := original.prune("t"); pruned != nil {
+		t.Errorf("pruned %v", pruned)
+	}
+	testkit.Must(t, original.Stop())
+
+	names := original.files("t")
+	original.bucket.remove(names[0])
+	n := restoredFrom(original, backup.Target{Time: &then, Compress: true}).started()
+	n.resume("t")
+	if pruned := n.prune("t"); !slices.Equal(pruned, names[8:]) {
+		t.Errorf("pruned %v of %v", pruned, names)
+	}
+	n.produce("t", 0, 10)
+	n.awaitHolds("t", span(20, 110))
 }
