@@ -33,6 +33,7 @@ type survey struct {
 	unknownFiles uint64
 	orphans      uint64 // files whose entries a repair has lost, and that alone hold some offsets
 	elsewhere    bool   // files are needed and none is there, so this is probably another store
+	vanished     bool   // none is needed and none is there, although their deletion is not logged
 }
 
 func (s survey) holdsOnlyKnown() bool { return s.unknownFiles == 0 && s.orphans == 0 }
@@ -95,6 +96,10 @@ func (r *runner) logSurvey(m *engine.Manifest, s survey) {
 	} else if len(s.missing) > 0 {
 		logger.Warn("files are missing from the tier store, or damaged; they are uploaded again",
 			"files", len(s.missing), "first", s.missingShown)
+	}
+	if s.vanished {
+		logger.Warn("the files of deleted messages are not in the tier store; " +
+			"unless their deletion was interrupted, they are in another store, where you must delete them yourself")
 	}
 	if s.unknownFiles > 0 {
 		logger.Warn("the tier store has files that the log does not know; queries see them until they are pruned",
@@ -272,6 +277,8 @@ func (l *listing) findMissing() error {
 		}
 	}
 	s.elsewhere = len(s.missing) > 0 && !anyFound
+	empty := !slices.ContainsFunc(l.expected, func(e expected) bool { return e.found })
+	s.vanished = empty && !s.elsewhere && m.Files > 0
 	return nil
 }
 

@@ -170,3 +170,14 @@ func TestARepairsGapsArePassedOver(t *testing.T) {
 		t.Errorf("pruned %v", pruned)
 	}
 }
+
+// It cannot pause, because a leader that died between deleting and logging leaves the same picture.
+func TestErasingInAnotherStoreIsReported(t *testing.T) {
+	n := start(t).withFiles(2)
+	for _, name := range n.files("t") {
+		n.bucket.remove(name)
+	}
+	n.client.MustDo(t, "DELETE", "/broker/topics/t", "")
+	n.erase()
+	n.mustHaveLogged("they are in another store")
+}
