@@ -21,8 +21,8 @@ const (
 )
 
 // problems adds what only the program around the broker knows. It does not block. Without details, it leaves out what
-// is for operators alone.
-func (s *Server) problems(l *health.List, details bool) {
+// is for operators alone. admin says that the token administers all names.
+func (s *Server) problems(l *health.List, details, admin bool) {
 	if s.o.MemoryFull() {
 		l.Add(s.memoryUse().problem())
 	}
@@ -67,6 +67,11 @@ func (s *Server) problems(l *health.List, details bool) {
 	if details {
 		s.secrets.tokenProblems(l)
 		s.secrets.reloadProblems(l)
+	}
+	if admin { // the examples are so few that this gives the token away
+		for _, p := range exampleTokenProblems(s.secrets.tokens.Load(), s.secrets.c) {
+			l.Add(p)
+		}
 	}
 	if p, is := s.store.backupProblem(details); is {
 		l.Add(p)

@@ -34,8 +34,8 @@ func TestMistakesInSecretsAreShownUntilTheyAreMended(t *testing.T) {
 	expect := func(want int) {
 		t.Helper()
 		var operator, tenant health.List
-		s.problems(&operator, true)
-		s.problems(&tenant, false)
+		s.problems(&operator, true, true)
+		s.problems(&tenant, false, false)
 		said := fmt.Sprint(log, operator)
 		if operator.Counts[health.Tokens] != want || tenant.Counts[health.Tokens] != 0 ||
 			strings.Count(log.String(), "a plain word") != want || strings.Count(said, "is cut off") != want ||

@@ -31,9 +31,6 @@ func (s *secrets) tokenProblems(l *health.List) {
 			})
 		}
 	}
-	for _, p := range exampleTokenProblems(tokens, s.c) {
-		l.Add(p)
-	}
 	for _, shared := range tokens.SharedReads() {
 		l.Add(health.Problem{
 			Kind: health.SharedGroups,

@@ -40,3 +40,21 @@ func TestAnExampleTokenBeyondLoopbackIsReported(t *testing.T) {
 		}
 	}
 }
+
+func TestAnExampleTokenIsKeptFromReaders(t *testing.T) {
+	s, err := Open(*storeOptions(t, "--listen=127.0.0.1:0"))
+	testkit.Must(t, err)
+	defer func() {
+		s.Abort()
+		testkit.Must(t, s.Serve())
+	}()
+	open := *s.secrets.c
+	open.Listen = ":1109"
+	s.secrets.c = &open
+	var admin, reader health.List
+	s.problems(&admin, true, true)
+	s.problems(&reader, true, false)
+	if admin.Counts[health.ExampleToken] != 1 || reader.Counts[health.ExampleToken] != 0 {
+		t.Errorf("an admin gets %v, and a reader %v", admin, reader)
+	}
+}

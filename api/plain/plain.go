@@ -38,7 +38,7 @@ type Options struct {
 	Observe      func(*metrics.Sample)                      // adds the log, the network and the backend
 	Backup       Backup                                     // nil: the log cannot be copied
 	Self         func() Self                                // may block, and may be nil
-	Problems     func(l *health.List, details bool)         // adds memory, certificates and the backup; may be nil
+	Problems     func(l *health.List, details, admin bool)  // adds memory, certificates and the backup; may be nil
 	Host         func(since time.Duration) []health.Finding // may block, and may be nil
 	Peers        *proxy.Proxy                               // nil: the other nodes are not asked for their problems
 	Storage      Storage

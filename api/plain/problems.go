@@ -15,6 +15,7 @@ import (
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/httpparse"
+	"ayder/internal/auth"
 	"ayder/internal/health"
 	"ayder/internal/metrics"
 	"ayder/internal/slow"
@@ -206,10 +207,12 @@ func (r *Request) localReport(routes func(context.Context) []health.Problem) (re
 		own.Add(p)
 	}
 	if s.Problems != nil {
-		s.Problems(own, !r.HasPrefix())
+		s.Problems(own, !r.HasPrefix(), r.administersAll())
 	}
 	return health.Report{Status: s.status(self), NotReady: b.NotReadyReason(), Own: own}, nil
 }
+
+func (r *Request) administersAll() bool { return !r.As(auth.Admin).HasPrefix() }
 
 // addRunners covers every kind of runner, since all report to the supervisor. Only the leader has any.
 func (r *Request) addRunners(l *health.List) {

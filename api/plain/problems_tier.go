@@ -46,7 +46,7 @@ func (r *Request) addTierStore(l *health.List, topics []tier.Status) bool {
 	if reason == "" {
 		return false
 	}
-	if !r.canSeeTierStore() {
+	if !r.administersAll() {
 		reason = hiddenTierFailure
 	}
 	l.Add(health.Problem{Kind: health.TierFailing, Reason: "tiering is failing: " + reason, Advice: adviceTierFailing})

@@ -8,7 +8,6 @@ import (
 	"ayder/api/wire"
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/internal/auth"
 	"ayder/internal/metrics"
 	"ayder/raftlog"
 	"ayder/tier"
@@ -154,12 +153,10 @@ func (r *Request) tiers() []tier.Status {
 	return list
 }
 
-func (r *Request) canSeeTierStore() bool { return !r.As(auth.Admin).HasPrefix() }
-
 // limitTierStatus removes what belongs to the operator or to other tenants.
 func (r *Request) limitTierStatus(s *tier.Status) {
 	s.Pattern = r.visiblePattern(s.Pattern)
-	if r.canSeeTierStore() {
+	if r.administersAll() {
 		return
 	}
 	s.Location = ""
