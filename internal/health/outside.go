@@ -37,7 +37,7 @@ func (v *Survey) useGiven(ctx context.Context) {
 	}
 	asked.Wait()
 	for _, server := range v.given {
-		if server.Status == nil {
+		if server.Status == nil || server.Status.inOtherClusterThan(v.first.Status) { // clusters name their nodes alike
 			continue
 		}
 		if n := v.node(server.Status.NodeID); n != nil && !n.Answered() {
@@ -187,9 +187,14 @@ func (v *Survey) Hidden(n *Node) bool {
 // NoteHidden adds a notice that names the members which are known only through others.
 func (v *Survey) NoteHidden(l *List) {
 	var ids []string
+	causes := ""
 	for _, n := range v.Nodes {
-		if v.Hidden(n) {
-			ids = append(ids, n.NodeID)
+		if !v.Hidden(n) {
+			continue
+		}
+		ids = append(ids, n.NodeID)
+		if n.Failure != nil && !v.outside() { // other addresses work from here, so this one probably should
+			causes += fmt.Sprintf(" (%s: %v)", n.NodeID, n.Failure)
 		}
 	}
 	if ids == nil {
@@ -197,7 +202,7 @@ func (v *Survey) NoteHidden(l *List) {
 	}
 	reason := strings.Join(ids, ", ") + " cannot be reached from here, "
 	if v.view != nil {
-		l.add(Unchecked, "", reason+"so another node has asked instead", "to ask directly, "+askDirectly)
+		l.add(Unchecked, "", reason+"so another node has asked instead"+causes, "to ask directly, "+askDirectly)
 	} else {
 		l.add(Unchecked, "", reason+fmt.Sprintf("so only contact with the cluster was checked; %v", v.noView),
 			"to check the rest, "+askDirectly)

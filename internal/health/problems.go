@@ -183,8 +183,7 @@ func (v *Survey) referenceNode() *Node {
 
 // inOtherCluster must be called only for a node that has answered.
 func (v *Survey) inOtherCluster(n *Node) bool {
-	ours, its := v.referenceNode().Status.ClusterID, n.Status.ClusterID
-	return ours != "" && its != "" && its != ours
+	return n.Status.inOtherClusterThan(v.referenceNode().Status)
 }
 
 // otherClusterAdvice says to empty a directory only if it holds nothing, because its cluster may be the real one.

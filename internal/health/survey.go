@@ -41,6 +41,10 @@ type Leader struct {
 // KnowsDisk reports that DiskFree means something.
 func (s *Status) KnowsDisk() bool { return s.DiskFree > 0 || s.DiskSize > 0 || s.DiskFull }
 
+func (s *Status) inOtherClusterThan(other *Status) bool {
+	return s.ClusterID != "" && other.ClusterID != "" && s.ClusterID != other.ClusterID
+}
+
 func (s *Status) correction() time.Duration {
 	return time.Duration(s.ClockCorrection) * time.Millisecond
 }

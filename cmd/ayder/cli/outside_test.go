@@ -88,6 +88,15 @@ func TestClusterStatusFromOutside(t *testing.T) {
 			1,
 			[]string{"until ayder cluster status --nodes-only exits with 0"},
 		},
+		"a given server of another cluster has the name of a silent node": {
+			func(a []*staged) {
+				maps.Copy(a[2].says, map[string]any{"cluster_id": "c2", "role": "leader", "term": 4})
+				a[0].survey, a[2].survey = surveyOf(missed("n3")), surveyOf()
+			},
+			[]int{0, 2},
+			1,
+			[]string{"n3: it does not respond at inside", "found: 1"},
+		},
 		"a given node is in no cluster": {
 			func(a []*staged) {
 				a[2].empty()
@@ -160,4 +169,13 @@ func TestARejectedDefaultTokenSaysThatNoneWasGiven(t *testing.T) {
 			t.Error(out)
 		}
 	}
+}
+
+// Where the other nodes' own addresses work, the cause is one that the user can mend, such as a certificate.
+func TestTheOnlyHiddenNodeIsNamedWithTheCause(t *testing.T) {
+	all := stage(t)
+	all[2].self["last_contact_ms"], all[2].refuses = 1, true
+	all[0].survey = surveyOf()
+	out, code := run(t, all[0].URL, "cluster", "status", "--timeout", "1m")
+	mustShow(t, out, code, 0, "n3 cannot be reached from here", "(n3: A valid token is required")
 }
