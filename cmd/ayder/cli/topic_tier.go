@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -9,6 +10,8 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+
+	"ayder/internal/health"
 )
 
 const tierNotes = `Without a name, it lists the tiered topics and patterns. With only a name, it turns tiering on,
@@ -172,10 +175,12 @@ func (s *session) showTier(name string) error {
 }
 
 // describeTier adds a line to a topic's description. Only the leader knows more than that there is tiering, and the
-// description must not fail or wait for want of one.
+// description must not fail or wait long for want of one.
 func (s *session) describeTier(name string) {
 	var t tierStatus
-	if err := s.client.fetch(s.ctx, call{method: http.MethodGet, path: tierPath(name)}, &t); err != nil {
+	ctx, cancel := context.WithTimeout(s.ctx, health.NodeTimeout)
+	defer cancel()
+	if err := s.client.fetch(ctx, getCall(tierPath(name), nil), &t); err != nil {
 		fmt.Fprintf(s.Out, "Tiering: its state is unknown: %v\n", err)
 		return
 	}
