@@ -6,6 +6,7 @@ import (
 
 	"ayder/backup/objstore"
 	"ayder/engine"
+	"ayder/internal/permission"
 	"ayder/tier/parquetfile"
 )
 
@@ -18,7 +19,7 @@ func (e storeError) Unwrap() error { return e.error }
 func (r *runner) request(verb, path string, err error) error {
 	r.stats.requests.Add(1)
 	if err != nil {
-		return storeError{fmt.Errorf("cannot %s %s: %w", verb, path, err)}
+		return storeError{fmt.Errorf("cannot %s %s: %w", verb, path, permission.Explain(err, r.options.URL))}
 	}
 	return nil
 }

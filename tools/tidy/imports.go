@@ -110,7 +110,7 @@ var arrows = map[string][]string{
 	// Uploads topics to a bucket or a directory.
 	"tier": {
 		"tier/parquetfile", "backup/objstore", "broker/...", "engine", "internal/budget", "internal/clock",
-		"internal/record",
+		"internal/record", "internal/permission",
 	},
 	// The files of a tiered topic; knows no store.
 	"tier/parquetfile": {"internal/record"},
