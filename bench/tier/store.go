@@ -9,27 +9,21 @@ import (
 
 // store is where the files go.
 type store struct {
-	url     string
-	env     []string      // with which a server reaches it
-	process *proc.Process // nil for a directory
+	url   string
+	env   []string // with which a server reaches it
+	close func() error
 }
 
 func (c *config) openStore() (*store, error) {
 	dir, err := os.MkdirTemp(c.dir, "store")
 	if err != nil || c.store == "directory" {
-		return &store{url: dir}, err
+		return &store{url: dir, close: func() error { return nil }}, err
 	}
 	s3, known := map[string]proc.S3Server{"minio": proc.MinIO, "seaweedfs": proc.SeaweedFS}[c.store]
 	if !known {
 		return nil, fmt.Errorf("the store %q is none of directory, minio and seaweedfs", c.store)
 	}
 	process, endpoint, err := s3.Start(dir)
-	return &store{"s3://" + proc.S3Bucket + "/history", proc.S3Env(endpoint), process}, err
-}
-
-func (s *store) close() error {
-	if s.process == nil {
-		return nil
-	}
-	return s.process.Kill()
+	kill := func() error { return s3.Kill(process, endpoint) }
+	return &store{"s3://" + proc.S3Bucket + "/history", proc.S3Env(endpoint), kill}, err
 }

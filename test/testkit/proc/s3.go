@@ -124,17 +124,21 @@ func (s S3Server) Run(tb testing.TB) (endpoint string) {
 		tb.Skip(err)
 	}
 	testkit.Must(tb, err)
-	tb.Cleanup(func() {
-		_ = p.Kill()
-		first, _ := strconv.Atoi(strings.TrimPrefix(endpoint, "http://"+testkit.Loopback+":"))
-		for port := first; port < first+s.ports; port++ { // SeaweedFS has a socket for each, in a fixed place
-			sockets, _ := filepath.Glob(fmt.Sprintf("/tmp/%s-*-%d.sock", s.name, port))
-			for _, path := range sockets {
-				_ = os.Remove(path)
-			}
-		}
-	})
+	tb.Cleanup(func() { _ = s.Kill(p, endpoint) })
 	return endpoint
+}
+
+// Kill ends what Start has returned, and removes what it leaves outside its directory.
+func (s S3Server) Kill(p *Process, endpoint string) error {
+	err := p.Kill()
+	first, _ := strconv.Atoi(strings.TrimPrefix(endpoint, "http://"+testkit.Loopback+":"))
+	for port := first; port < first+s.ports; port++ { // SeaweedFS has a socket for each, in a fixed place
+		sockets, _ := filepath.Glob(fmt.Sprintf("/tmp/%s-*-%d.sock", s.name, port))
+		for _, path := range sockets {
+			_ = os.Remove(path)
+		}
+	}
+	return err
 }
 
 // OnEachS3 runs a test with each S3Server, side by side.
