@@ -19,7 +19,7 @@ extra damage 60
 extra new-seeds 170
 extra releases 100
 extra old-tests 300
-extra s3 130
+extra s3 90
 extra routed 150
 extra console 70
 extra clients 70

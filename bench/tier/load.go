@@ -28,7 +28,9 @@ type load struct {
 }
 
 func newLoad(batch int, rateMB float64) *load {
-	l, all, size := &load{batch: batch}, events.New(), 0
+	l := &load{batch: batch}
+	all := events.New()
+	size := 0
 	// With an odd number of bodies, a partition gets them all before it gets one again. Repeats within a row group
 	// would make the files too small.
 	count := (len(all)/batch - 1) | 1

@@ -110,10 +110,12 @@ func (s *server) awaitRest() error {
 	for began := time.Now(); err == nil; {
 		time.Sleep(restSpan)
 		var now time.Duration
-		if now, err = procfs.RunTime(s.Pid()); now-before < restCPU {
+		now, err = procfs.RunTime(s.Pid())
+		if now-before < restCPU {
 			break
 		}
-		if before = now; time.Since(began) > testkit.HangGuard {
+		before = now
+		if time.Since(began) > testkit.HangGuard {
 			return errors.New("the server does not come to rest")
 		}
 	}

@@ -27,7 +27,7 @@ func TestEveryFigureIsMeasured(t *testing.T) {
 	var facts result.Facts
 	testkit.Must(t, json.Unmarshal(text, &facts))
 	for _, figure := range shown {
-		if values := facts[figure+": uploads"]; len(values) != 1 || values[0] <= 0 && figure != underLoad {
+		if values := facts[figure+": uploads"]; len(values) != 1 || (values[0] <= 0 && figure != underLoad) {
 			t.Errorf("%s: %v\n%s", figure, values, &out)
 		}
 	}

@@ -24,7 +24,8 @@ func hasTierFile(store string) bool {
 
 func TestTieringWaitsForTheLastOldRelease(t *testing.T) {
 	testkit.Slow(t)
-	older, newer, store := proc.V07.Binary(t), proc.Binary(t), t.TempDir()
+	older, newer := proc.V07.Binary(t), proc.Binary(t)
+	store := t.TempDir()
 	t.Parallel()
 	c := cluster.Prepare(t, 3, proc.Options{
 		Args: []string{cluster.IgnorePriorities}, Env: []string{"AYDER_TIER_TO=" + store},

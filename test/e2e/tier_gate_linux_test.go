@@ -77,8 +77,10 @@ func (g *gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // pass sends a request on. It keeps the header Host, which is signed.
 func (g *gate) pass(r *http.Request, body io.Reader) (*http.Response, error) {
 	out := r.Clone(context.Background())
-	out.RequestURI, out.URL.Scheme, out.URL.Host = "", "http", strings.TrimPrefix(g.store, "http://")
-	if out.Body = http.NoBody; r.ContentLength > 0 {
+	out.RequestURI = ""
+	out.URL.Scheme, out.URL.Host = "http", strings.TrimPrefix(g.store, "http://")
+	out.Body = http.NoBody
+	if r.ContentLength > 0 {
 		out.Body = io.NopCloser(body)
 	}
 	return g.transport.RoundTrip(out)

@@ -141,8 +141,14 @@ func killUploader(t *testing.T, c *cluster.Fixture, g *gate, kill int) {
 		}
 		return nil
 	})
-	const nothing, half, whole, late = 0, 1, 2, 3
+	const (
+		nothing = iota
+		half
+		whole
+		late // the whole file, after the successor has written it
+	)
 	switch kill % 4 {
+	case nothing, late:
 	case half:
 		g.deliverHalf(t, u)
 	case whole:
@@ -153,7 +159,7 @@ func killUploader(t *testing.T, c *cluster.Fixture, g *gate, kill int) {
 	passed := g.uploads.Load()
 	c.Crash(leader)
 	testkit.Eventually(t, "the upload ends with its sender", func() bool { return u.Context().Err() != nil })
-	// After the first two, the next kill may hit the successor while it repeats the same file.
+	// In the other cases, the next kill may hit the successor while it repeats the same file.
 	if kill%4 == late {
 		testkit.Eventually(t, "the successor is past that file", func() bool { return g.uploads.Load() > passed+1 })
 		if status := g.deliver(t, u); status != http.StatusPreconditionFailed {

@@ -115,7 +115,8 @@ func (w tieredWords) filesHave(want string) {
 	eachTiered(w.T, w.store, "t", func(offset uint64, value []byte) {
 		got = append(got, fmt.Sprint(offset, strings.Split(string(value), `"`)[3]))
 	})
-	if slices.Sort(got); strings.Join(got, " ") != want {
+	slices.Sort(got)
+	if strings.Join(got, " ") != want {
 		w.Fatalf("the files have %v, want %s", got, want)
 	}
 }

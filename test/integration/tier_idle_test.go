@@ -93,8 +93,8 @@ func TestIdleTieredTopicsMakeOnlyTheDailyListing(t *testing.T) {
 		}
 	}
 	testkit.Must(t, s.Stop())
-	puts, listings, others := store.puts.Load(), store.listings.Load(), store.others.Load()
-	if puts != topics || listings != 3*topics || others != 0 {
+	puts, listings := store.puts.Load(), store.listings.Load()
+	if others := store.others.Load(); puts != topics || listings != 3*topics || others != 0 {
 		t.Errorf("in three days: %d uploads, %d listings and %d other requests", puts, listings, others)
 	}
 }
