@@ -128,8 +128,9 @@ func (r record) minutes() (all float64) {
 func (r record) amendments() (list []string) {
 	parts := map[string][]string{}
 	for _, name := range namesOf(pagePlan) {
-		if p, _ := findPart(name); r.Parts[name].Origin != "" {
-			parts[r.Parts[name].Origin] = append(parts[r.Parts[name].Origin], "`"+p.name+"` ("+p.title+")")
+		p, _ := findPart(name)
+		if origin := r.Parts[name].Origin; origin != "" {
+			parts[origin] = append(parts[origin], "`"+p.name+"` ("+p.title+")")
 		}
 	}
 	for _, origin := range slices.Sorted(maps.Keys(parts)) {
