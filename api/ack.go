@@ -20,6 +20,7 @@ type ack struct {
 	inSeconds     bool // its time of delivery seems to be in seconds
 	partition     uint32
 	count         uint32
+	offered       uint32 // see progress
 	offset        uint64 // of a key: its cas
 	formatWarning string // about the format of its body
 	refusal       error  // the answer, if the batch that it counts on is committed

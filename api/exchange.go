@@ -58,6 +58,7 @@ type progress struct {
 	durable   durableProgress
 
 	compressed    *compressedLines // once a worker has tried to compress lines
+	offered       uint32           // the partitions for which its producer may compress rows; 0: it may not
 	envelopeClaim *budget.Claim    // its connection's, which releases it at the latest
 	uncounted     bool             // its envelopes have no such claim
 }
@@ -76,7 +77,6 @@ type meta struct {
 	bodySize  uint32
 	age       readAge // of the follower, when it read
 	route     uint16
-	offered   uint16 // the partitions for which its producer may compress rows; 0: it may not
 	flags     metaFlags
 	queued    slow.Wait // what it last waited for before it started
 	origin    uint8     // which of the configured origins it comes from (cors.go)

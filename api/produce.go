@@ -392,6 +392,7 @@ func (l *loop) appended(
 	a.offset = got.Offset
 	a.count = got.Count
 	a.scattered = x.args.envelope && x.scattersKeys(l, p)
+	a.offered = x.offered
 	a.noteWarnings(x)
 	switch {
 	case p.Rocket():

@@ -54,7 +54,7 @@ func (l *loop) offerCompressedRows(x *exchange, defaults *record.Record) {
 	x.offered = 0
 	if x.args.binary && x.lines.Count > 1 && !defaults.HasKey && len(defaults.Headers) == 0 {
 		if t := l.engine.Topic(x.args.topic); l.server.broker.Compresses(t) {
-			x.offered = uint16(t.Partitions())
+			x.offered = t.Partitions()
 		}
 	}
 }

@@ -181,7 +181,7 @@ func (s splitter) storeInRound(t *engine.Topic, at *placement, concern broker.Co
 	s.x.args.key, s.x.args.idem = bytes.Clone(x.args.key), bytes.Clone(x.args.idem)
 	s.x.args.after = bytes.Clone(x.args.after)
 	s.batch = s.batch.detach(s.x, k.body)
-	a := &ack{kind: ackSplit, stored: at, keyed: x.args.has(pIdem)}
+	a := &ack{kind: ackSplit, stored: at, keyed: x.args.has(pIdem), offered: x.offered}
 	a.noteWarnings(x)
 	return l.acks.awaitRound(k, request, a, broker.Waiter{Concern: concern, Soft: x.args.has(pTimeout)}), nil
 }
