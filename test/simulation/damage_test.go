@@ -228,11 +228,13 @@ func erase(n *node, _ time.Duration) {
 			}
 		}
 	}
+	erased := w.tiers.aboutToErase()
 	n.site.appliedOnAll()
 	process := n.process
 	var answer struct{ Complete bool }
 	err := call(n.direct(), "POST", "/admin/erase", "", &answer)
 	w.note("%s has erased: %+v, %v", n.name, answer, err)
+	erased(err == nil && answer.Complete)
 	log, errList := n.Contents(ctx)
 	if err != nil || errList != nil || !answer.Complete || n.site.repaired {
 		return

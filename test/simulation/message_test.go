@@ -34,6 +34,10 @@ type message struct {
 	null     bool
 	sent     time.Time
 
+	labelled bool      // it has headers, of which one is its id
+	time     time.Time // its own timestamp, or zero
+	delay    time.Duration
+
 	acknowledged time.Time // when a ledger has learned that, or zero
 
 	// These hold in whichever history they were set.
@@ -41,7 +45,7 @@ type message struct {
 	superseded bool      // compaction may remove it
 }
 
-const valueHead = `{"n":`
+const valueHead, labelHeader = `{"n":`, "id"
 
 func (w *world) newMessage(size int) *message {
 	m := &message{id: len(w.messages), size: size, sent: time.Now()}
@@ -61,7 +65,10 @@ func (m *message) value() []byte {
 }
 
 func (m *message) forClient() client.Message {
-	c := client.Message{Value: m.value(), Null: m.null}
+	c := client.Message{Value: m.value(), Null: m.null, Time: m.time, Delay: m.delay}
+	if m.labelled {
+		c.Headers = map[string]string{labelHeader: fmt.Sprint(m.id), "empty": ""}
+	}
 	if m.key != "" {
 		c.Key = []byte(m.key)
 	}

@@ -18,6 +18,8 @@ var (
 	clockFaults  = []string{"clock", "year-ahead"}
 	damageFaults = []string{"damage", "last-copy", "lost-file", "sidecar"}
 	forkFaults   = []string{"restore", "restore-if-empty", "restore-copy", "copy-back", "behind-backup", "wrong-copy"}
+
+	fileLossFaults = slices.Concat(forkFaults, []string{"harmed-bucket"})
 )
 
 // causes are the faults of which a problem needs one. Any other kind needs just some fault.
@@ -32,6 +34,11 @@ var causes = map[health.Kind][]string{
 	health.MemoryFull: {"full-memory"},
 	health.Move:       {"move"},
 
+	health.TierNoStore: {"no-bucket"},
+	health.TierPaused:  fileLossFaults,
+	health.TierMissing: fileLossFaults,
+	health.TierLoss:    nil,
+
 	health.GroupLoss: nil, health.GroupAtRisk: nil, health.GroupUnread: nil, health.RepeatedCommit: nil,
 	health.Routes: nil, health.Certificate: nil, health.Tokens: nil, health.MixedVersions: nil,
 	health.PipelineLoss: nil, health.PipelineRights: nil, health.PipelineMemory: {"crowded-pipelines"},
@@ -42,11 +49,14 @@ var causes = map[health.Kind][]string{
 var lasting = []health.Kind{health.Restored, health.Link, health.Move, health.Idempotency}
 
 // warnings are the faults of which a server's warning needs one, by a word in its message.
-var warnings = map[string][]string{"clock": clockFaults, "damage": damageFaults}
+var warnings = map[string][]string{"clock": clockFaults, "damage": damageFaults, "tier files": fileLossFaults}
 
 func (w *world) checkWarning(n *node, line string) {
 	level, rest, _ := strings.Cut(line, ` msg="`)
 	text, _, _ := strings.Cut(rest, `"`)
+	if strings.HasPrefix(text, "files are missing from the tier store") { // or damaged, but no log is
+		text = "tier files"
+	}
 	for word, faults := range warnings {
 		if level != "level=INFO" && strings.Contains(text, word) && !w.had(faults...) {
 			w.found("%s warns without a cause: %s", n.name, line)
@@ -73,7 +83,8 @@ func (s *site) watchProblems() {
 			s.note("%s has the problem %s: %s", n.name, p.Kind, p.Reason)
 			needed, particular := causes[p.Kind]
 			particular = particular || (p.Kind == health.ConnLimit && !s.fleetLimits)
-			if !aboutLosses(p) && !s.aboutFlows(p) && (len(s.made) == 0 || (particular && !s.had(needed...))) {
+			expected := aboutLosses(p) || aboutSkips(p) || s.aboutFlows(p)
+			if !expected && (len(s.made) == 0 || (particular && !s.had(needed...))) {
 				s.found("%s has a problem without a cause: %+v", n.name, p)
 			}
 			s.resumeIfDiverged(p)
@@ -89,8 +100,9 @@ func (s *site) checkNoProblems() (err error) {
 	}
 	for _, p := range list.Problems {
 		stays := slices.Contains(lasting, p.Kind) && s.had(causes[p.Kind]...)
-		stays = stays || (p.Kind == health.Elections && s.had("other-timeouts")) // The nodes warn of those settings.
-		stays = stays || s.aboutFlows(p)
+		missesLeader := p.Kind == health.Elections || strings.Contains(p.Reason, "no recent contact")
+		stays = stays || (missesLeader && s.had("other-timeouts")) // The nodes warn of those settings.
+		stays = stays || s.aboutFlows(p) || aboutSkips(p)
 		if !stays && !aboutLosses(p) && !(p.Kind == health.BackupUpkeep && s.had("harmed-store")) {
 			err = errors.Join(err, fmt.Errorf("%+v", p))
 		}

@@ -61,7 +61,7 @@ func TestRandom(t *testing.T) {
 			s.tiny, s.small = true, true
 		}
 	}
-	s.backups = slices.Contains(names, "backup")
+	s.backups, s.tiered = slices.Contains(names, "backup"), slices.Contains(names, "tiering")
 
 	w := newWorld(t, s)
 	w.note("the theme is %s, and the size %+v", th.name, size)
@@ -273,7 +273,9 @@ func (w *world) inject(f fault, n *node, d time.Duration) {
 		if w.truce || n.held || !slices.Contains(n.site.members, n) {
 			return
 		}
-		w.troubleFor(d)
+		if f.traits&unfelt == 0 {
+			w.troubleFor(d)
+		}
 		time.AfterFunc(rand.N(unnoticedFor), func() { w.mayRush() })
 	}
 	w.note("FAULT %s %s for %v", f.name, n.name, d)

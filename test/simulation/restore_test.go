@@ -53,6 +53,9 @@ func (s *site) rebuild(index uint64, prepare func(first *node), restore func(aof
 		}
 		s.members = slices.Clone(s.founders)
 		prepare(first)
+		if s == s.main {
+			s.tiers.seal("*", true)
+		}
 		first.command = func(files aof.FS) error {
 			if !backup.HoldsNoLog(files, dataDir) {
 				return nil // the power has gone before the command could say that it was done
@@ -112,6 +115,7 @@ func loseVolume(n *node, d time.Duration) {
 	n.store.log, n.store.promised = "", 0
 	n.store.landmark, n.store.moments = landmark{}, nil
 	s.fork(index, false)
+	s.tiers.seal("*", false) // It resumes by itself.
 	s.saved = nil
 	s.interrupted(n, s.foundCluster)
 }

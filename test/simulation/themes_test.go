@@ -116,6 +116,20 @@ var themes = []theme{
 		faults:  "rude-store full-store power-in-backup harmed-store checkpoint erase stop",
 	},
 	streamProcessing,
+	{
+		name: "tiering", nodes: []int{1, 3, 3},
+		subject: "tiering",
+		work:    "compressed kafka-producer backup",
+		faults: "rude-bucket frozen-bucket harmed-bucket no-bucket cut-upload erase-tiers kill power freeze transfer " +
+			"isolate full-disk clock year-ahead wipe absence damage grow move restore restore-if-empty copy-back",
+	},
+	{
+		name: "tiering's drill", nodes: []int{1, 3},
+		work:   "compressed",
+		faults: "rude-bucket frozen-bucket harmed-bucket cut-upload kill transfer full-disk",
+		drill: "rude-bucket rude-bucket frozen-bucket harmed-bucket harmed-bucket no-bucket cut-upload cut-upload " +
+			"cut-upload erase-tiers erase-tiers restore-copy",
+	},
 }
 
 // themeOf also checks the themes' names, of which a wrong one would only make runs weaker.

@@ -27,6 +27,8 @@ var (
 	stepsMin int64
 	//go:linkname brokerBatchBytes ayder/broker.BatchBytes
 	brokerBatchBytes int
+	//go:linkname kvExpireTurn ayder/broker.kvExpireTurn
+	kvExpireTurn int
 	//go:linkname cacheEntries ayder/raftlog.cacheEntries
 	cacheEntries int
 	//go:linkname pipePieceBytesMax ayder/broker/eval.pipePieceBytesMax
@@ -39,6 +41,7 @@ var (
 // limit can hide what lies behind another.
 func (w *world) shrinkLimits() {
 	brokerBatchBytes /= tinyDivisor // or a frame would not fit a segment
+	kvExpireTurn /= tinyDivisor     // or their batch would not fit a frame
 	summaryRunsMin = 1
 	summarySegments = pick(summarySegments, 2, 2, 3)
 	sidecarsMax = pick(sidecarsMax, 2)

@@ -36,6 +36,7 @@ type setup struct {
 	nodes   int
 	flags   []string // of every server
 	backups bool     // two nodes of the cluster have a continuous backup
+	tiered  bool     // the servers have a bucket for tiered topics
 	routed  bool     // names that begin with "far." belong to the centre
 
 	roundTrip time.Duration // between any two machines
@@ -97,6 +98,8 @@ type world struct {
 	writers   []*writer
 	flows     []*flow
 	moveTopic func(time.Duration) // of the workload "moved"
+	moved     *ledger             // likewise
+	tiers     *tiering            // nil unless the world is tiered
 	gateway   *gateway            // of the workload "gateway"
 	checks    []check
 	underLoad []check              // must pass after the faults, before the writes end
@@ -127,6 +130,9 @@ func newWorld(t *testing.T, s setup) *world {
 	}
 	if s.tiny {
 		w.shrinkLimits()
+	}
+	if s.tiered {
+		w.tiers = w.newTiering()
 	}
 	sim.Net.SetDelay(0, s.jitter)
 	w.main = w.newSite("n", mainPort, s.nodes)

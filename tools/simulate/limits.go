@@ -12,10 +12,12 @@ var variableLimits = []struct{ file, name, kind string }{
 	{"aof/limits.go", "sidecarsMax", "int"},
 	{"backup/archive/archive.go", "inlineBytes", "int64"},
 	{"backup/archive/archive.go", "stepsMin", "int64"},
+	{"broker/kv.go", "kvExpireTurn", "int"},
 	{"broker/limits.go", "BatchBytes", "int"},
 	{"broker/eval/limits.go", "pipePieceBytesMax", "int"},
 	{"broker/eval/limits.go", "pipeRowsBytes", "int"},
 	{"raftlog/limits.go", "cacheEntries", "int"},
+	{"tier/listing.go", "listEvery", "time.Duration"},
 }
 
 // varyLimits makes variables of them, which begin with the constants' values.
