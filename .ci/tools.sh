@@ -39,10 +39,9 @@ install_duckdb() {
 		{ rm -rf bin/duckdb && lacking DuckDB pip; }
 }
 
-# install_parquet gets the readers of tiered topics' files. DuckDB needs httpfs for S3, and checks its signature. That
-# package is behind DuckDB's releases, so this is not the DuckDB of install_duckdb.
+# install_parquet gets the readers of tiered topics' files.
 install_parquet() {
-	local packages=(--only-binary :all: duckdb==1.5.5 duckdb-extension-httpfs==1.5.5 pyarrow==27.0.0)
+	local packages=(--only-binary :all: duckdb==2.0.1 pyarrow==27.0.0)
 	bin/parquet/bin/pip -q install "${packages[@]}" 2>/dev/null ||
 		{ python3 -m venv bin/parquet && bin/parquet/bin/pip -q install "${packages[@]}"; } ||
 		{ rm -rf bin/parquet && lacking "DuckDB and pyarrow" pip; }

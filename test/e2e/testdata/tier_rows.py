@@ -3,23 +3,23 @@
 import json
 import os
 import sys
-import sysconfig
+import tempfile
 
 import duckdb
+from pyarrow import fs
+
+# DuckDB would have to download its extension for S3, so pyarrow lists and fetches the objects.
+bucket = fs.S3FileSystem(
+    access_key=os.environ["AWS_ACCESS_KEY_ID"],
+    secret_key=os.environ["AWS_SECRET_ACCESS_KEY"],
+    endpoint_override=os.environ["AWS_ENDPOINT_URL"],
+    region="us-east-1",
+)
+copy = tempfile.TemporaryDirectory()
+folder = copy.name
+fs.copy_files(sys.argv[1].removeprefix("s3://").rstrip("/"), folder, source_filesystem=bucket)
 
 db = duckdb.connect(config={"autoinstall_known_extensions": False})
-extensions = f"{sysconfig.get_path('purelib')}/duckdb_extension_httpfs/extensions"
-db.load_extension(f"{extensions}/v{duckdb.__version__}/httpfs.duckdb_extension")
-db.execute(
-    "CREATE SECRET (TYPE s3, KEY_ID ?, SECRET ?, ENDPOINT ?, URL_STYLE 'path', USE_SSL false)",
-    [
-        os.environ["AWS_ACCESS_KEY_ID"],
-        os.environ["AWS_SECRET_ACCESS_KEY"],
-        os.environ["AWS_ENDPOINT_URL"].removeprefix("http://"),
-    ],
-)
-folder = sys.argv[1].rstrip("/")
-
 [(files, size)] = db.execute("SELECT count(*), sum(size) FROM read_blob(?)", [f"{folder}/**"]).fetchall()
 print(json.dumps({"files": files, "bytes": size}))
 
