@@ -2,6 +2,7 @@ package client
 
 import (
 	"crypto/rand"
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -35,6 +36,10 @@ func (s *rowServer) serve(r *http.Request) (*http.Response, error) {
 	form, size := "lines", 0
 	if r.URL.Query().Has("format") {
 		form = "batch"
+	}
+	if r.Header.Get("Content-Encoding") != "" {
+		whole, _ := binary.Uvarint(body)
+		size = int(whole)
 	}
 	for _, row := range rows.Stored {
 		e, _ := row.StoredExtra()
@@ -108,7 +113,7 @@ func TestWhenABatchHasCompressedRows(t *testing.T) {
 }
 
 func TestBatchesGrowForManyPartitions(t *testing.T) {
-	const usual = batchBytesDefault * 3 / 4 // The limit is for lines, in base64.
+	const usual = batchBytesDefault * 4 / 5 // The limit is for lines, in base64.
 	for name, tt := range map[string]struct {
 		partitions, limit int
 		options           ProducerOptions

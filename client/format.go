@@ -16,7 +16,8 @@ import (
 // This file decides when batches and pages go as plain text, because a gateway or an older server does not pass their
 // binary or compressed form. All libraries have the same rules, and test/clients/format_test.go has the cases:
 //
-//   - If compressed rows, which only Go sends, are refused, the topic's batches do without them for upgradeEvery.
+//   - If compressed rows, which only Go sends, are refused or too large, the topic's batches do without them for
+//     upgradeEvery.
 //   - If another binary attempt is refused, or its page does not decode, it is repeated as text at once.
 //   - If its outcome is unknown, the usual retries are text.
 //   - If text then succeeds, the client warns once, and stays with text for upgradeEvery. An outage also leaves an
@@ -49,7 +50,7 @@ type formatTrial struct {
 	cause    error // why that has failed
 	refused  bool  // and it was no outage
 	cautious bool  // the current attempt is lines only as a precaution
-	tooLarge bool  // those lines were, so the request goes on in binary
+	tooLarge bool  // those lines were, or its compressed rows, so the request goes on in binary
 	rowBytes int   // the size of the current attempt, if that has compressed rows
 }
 
@@ -112,8 +113,9 @@ func (c *Client) changesFormat(q *Request, err error) bool {
 	case uncertain && binary:
 		t.cause = err
 	case uncertain:
-	case rows && q.mayRefuseFormat(err):
+	case rows && (q.mayRefuseFormat(err) || isTooLarge(err)): // A batch shrinks more as a whole.
 		c.root.rowOffers.refused(q)
+		t.tooLarge = t.tooLarge || isTooLarge(err)
 		return true
 	case binary && q.mayRefuseFormat(err):
 		t.cause, t.refused = err, true
