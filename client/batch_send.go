@@ -25,12 +25,15 @@ func (c *Client) followBatch(w *watchdog, q *Request, s *server) (*http.Response
 		return c.follow(w, q.asBinary(nil), s)
 	}
 	// Tiny messages are shorter as lines, which counts for limits and quotas.
-	possible := s.takesBinary.Load() && len(q.Body) <= q.batch.lineBytes
+	possible := (s.takesBinary.Load() || q.grownFrom > 0) && len(q.Body) <= q.batch.lineBytes
 	if c.chooseBinary(q, possible, !q.repeatable() || c.options.RetryFor == 0) {
 		return c.followBinary(w, q, s)
 	}
 	lines := *q
 	lines.Body = q.batch.lines()
+	if lines.needsHalving() {
+		return nil, errNeedsHalving
+	}
 	resp, err := c.follow(w, &lines, s)
 	if err == nil {
 		s.takesBinary.Store(strings.Contains(resp.Header.Get("Accept-Post"), binarypage.BatchType))
@@ -41,8 +44,15 @@ func (c *Client) followBatch(w *watchdog, q *Request, s *server) (*http.Response
 func (c *Client) followBinary(w *watchdog, q *Request, s *server) (*http.Response, error) {
 	offers := &c.root.rowOffers
 	rows := compressRows(q, offers.of(q))
+	if q.grownFrom > 0 && len(rows) > q.grownFrom {
+		rows = nil
+	}
 	q.trial.rowBytes = len(rows)
-	resp, err := c.follow(w, q.asBinary(rows), s)
+	binary := q.asBinary(rows)
+	if binary.needsHalving() {
+		return nil, errNeedsHalving
+	}
+	resp, err := c.follow(w, binary, s)
 	if err == nil {
 		offers.note(q, resp)
 	}
@@ -57,16 +67,18 @@ func (q *Request) asBinary(rows []byte) *Request {
 	b.Header = http.Header{"Content-Type": {binarypage.BatchType}}
 	if rows != nil {
 		b.Body = rows
-	} else if block := compress(q.Body, q.batch.count); block != nil {
+	} else if block := q.compress(); block != nil {
 		b.Body = block
 		b.Header.Set("Content-Encoding", "snappy")
 	}
 	return &b
 }
 
-// compress returns nil unless it saves a quarter of a batch of count messages.
-func compress(body []byte, count int) []byte {
-	if count < 2 || len(body) < max(compressBytesMin, count*compressMessageBytesMin) || len(body) > trustedLengthMax {
+// compress returns nil unless it saves a quarter of the batch.
+func (q *Request) compress() []byte {
+	body, count := q.Body, q.batch.count
+	small := count < 2 || len(body) < max(compressBytesMin, count*compressMessageBytesMin)
+	if (small && q.grownFrom == 0) || len(body) > trustedLengthMax {
 		return nil
 	}
 	sample := body

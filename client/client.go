@@ -202,6 +202,7 @@ type Request struct {
 	name      string        // a topic or namespace of the call, for choosing its cluster
 	pageSize  *pageSize     // that is told how fast the response arrives
 	batch     *encodedBatch // whose binary form Body is; each attempt chooses the form that it sends
+	grownFrom int           // its producer's BatchBytes, if the batch is larger only because it should compress to that
 	trial     formatTrial
 	produces  bool
 	ofFeed    bool // it asks for binary pages, and takes JSON too

@@ -93,7 +93,7 @@ func (q *Request) asText() *Request {
 func (c *Client) chooseBinary(q *Request, possible, risky bool) bool {
 	t := &q.trial
 	format, _ := c.formatOf(q)
-	possible = possible && !c.options.PlainText && !t.refused && format.allowsBinary()
+	possible = possible && !c.options.PlainText && !t.refused && (q.grownFrom > 0 || format.allowsBinary())
 	t.binary = possible && (t.tooLarge || (t.cause == nil && !risky))
 	t.cautious = possible && !t.binary && q.batch != nil
 	if t.binary {
@@ -112,6 +112,8 @@ func (c *Client) changesFormat(q *Request, err error) bool {
 	switch _, uncertain := classify(err); {
 	case uncertain && binary:
 		t.cause = err
+	case uncertain && q.grownFrom > 0: // A gateway may drop its lines for their size, so the formats alternate.
+		t.cause = nil
 	case uncertain:
 	case rows && (q.mayRefuseFormat(err) || isTooLarge(err)): // A batch shrinks more as a whole.
 		c.root.rowOffers.refused(q)

@@ -26,6 +26,9 @@ func (w *window) request(b *batch, after string) *Request {
 	// A routed batch without keys goes to the same partition, and need not wait for the commit of the one before.
 	q := batchRequest(w.topic, &b.encodedBatch, b.keyed || after != "", options)
 	q.session, q.uncertainAt = b.session, b.uncertainAt
+	if b.count > 1 && b.lineBytes > w.options.BatchBytes {
+		q.grownFrom = w.options.BatchBytes
+	}
 	q.AutoKey = b.session.key != ""
 	q.Idempotent = q.AutoKey
 	if after != "" {
