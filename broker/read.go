@@ -18,6 +18,19 @@ type Reader = eval.Reader
 // ErrCold says that a read would have to wait for the disk. See Loop.OffloadRead.
 var ErrCold = aof.ErrCold
 
+// ReadProblem is what a client is told of a Reader's error.
+func ReadProblem(err error) error { return eval.ReadProblem(err) }
+
+// Prefetch reports whether a read at an offset can begin without waiting for the tier store. If not, and without an
+// error, it has begun to fetch, and calls done, which may be nil, on some goroutine when that has ended. It does not
+// block, and any goroutine may call it.
+func (b *Broker) Prefetch(s record.Stream, offset uint64, done func()) (ready bool, err error) {
+	if offset >= b.options.Engine.LocalFloor(s) {
+		return true, nil
+	}
+	return false, problem.TierUnavailable.With("this node has no tier store")
+}
+
 // Reader is the loop's own. It must not be asked to block.
 func (l *Loop) Reader() Reader { return l.reader }
 

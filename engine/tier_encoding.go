@@ -23,8 +23,8 @@ const (
 	manifestOverheadBytes = 2*(record.SectionHeaderBytes+8) + record.RecordHeaderBytes
 
 	// ManifestBytesMax is the most that PutManifest adds to a batch. A partition has an end, two parts, what is gone
-	// and erased, and a floor in each note.
-	ManifestBytesMax = TopicPartitionsMax*(3+2*5+2+TierNotesMax)*binary.MaxVarintLen64 + 8*tierTextBytesMax
+	// and erased, a local floor, and a floor in each note.
+	ManifestBytesMax = TopicPartitionsMax*(3+2*5+2+2+TierNotesMax)*binary.MaxVarintLen64 + 8*tierTextBytesMax
 )
 
 func (m *Manifest) appendTo(b []byte) []byte {
@@ -38,6 +38,10 @@ func (m *Manifest) appendTo(b []byte) []byte {
 		b = appendByPartition(appendUvarints(b, note.AtMs), note.Floors)
 	}
 	b = appendByPartition(appendByPartition(b, m.Gone), m.Erased)
+	b = appendUvarints(b, m.Evicted, uint64(len(m.Local)))
+	for _, floor := range m.Local {
+		b = appendUvarints(b, floor.Offset, floor.Bytes)
+	}
 	b = append(b, flagIf(m.Pending != nil, 1))
 	if m.Pending != nil {
 		b = m.Pending.appendTo(b)
@@ -52,6 +56,7 @@ func readManifest(d *codec.Reader, topic uint32) *Manifest {
 		First: d.Uvarint(), Next: d.Uvarint(), Files: d.Uvarint(), Bytes: d.Uvarint(), Skipped: d.Uvarint(),
 		Ends: readList(d, TopicPartitionsMax, readTierEnd), Notes: readList(d, TierNotesMax, readTierNote),
 		Gone: readByPartition(d), Erased: readByPartition(d),
+		Evicted: d.Uvarint(), Local: readList(d, TopicPartitionsMax, readLocalFloor),
 	}
 	if d.Bool() {
 		m.Pending = readTierFile(d)
@@ -113,6 +118,8 @@ func (e TierEnd) appendTo(b []byte) []byte { return appendUvarints(b, e.Offset, 
 func readTierEnd(d *codec.Reader) TierEnd {
 	return TierEnd{Mark{d.Uvarint(), d.Uvarint()}, d.Uvarint()}
 }
+
+func readLocalFloor(d *codec.Reader) Mark { return Mark{d.Uvarint(), d.Uvarint()} }
 
 func readTierNote(d *codec.Reader) TierNote { return TierNote{d.Uvarint(), readByPartition(d)} }
 

@@ -30,6 +30,9 @@ type Manifest struct {
 	Notes  []TierNote // at most TierNotesMax
 	Gone   []uint64   // the files that are wholly below these offsets are deleted
 	Erased []uint64   // no file has a message below these
+
+	Evicted uint64 // the entries before this one were verified, and the log has let go of their messages
+	Local   []Mark // the local floors: below them, messages are only in files
 }
 
 // TierEnd is behind all that is uploaded of a partition.

@@ -30,6 +30,10 @@ var ErrUntierable = errors.New("cannot be tiered")
 // TierSettings say how a topic is tiered. A zero field means its default.
 type TierSettings struct {
 	UploadMs uint64 // the longest wait before a message is uploaded
+
+	// What stays in the log after its upload. Zero is no limit.
+	LocalMs    uint64
+	LocalBytes uint64 // of the whole topic
 }
 
 // TierRule is about one topic, and ends with it, or about all present and future topics that match a glob.
@@ -224,7 +228,7 @@ func (r *TierRule) appendTo(b []byte, keep bool) []byte {
 		state = tierRuleOff
 	}
 	b = appendPrefixed(appendUvarints(b, tierVersion, uint64(r.Topic)), r.Glob)
-	return appendUvarints(b, state, r.UploadMs)
+	return appendUvarints(b, state, r.UploadMs, r.LocalMs, r.LocalBytes)
 }
 
 func readTierRule(d *codec.Reader) (r TierRule, keep bool) {
@@ -232,6 +236,7 @@ func readTierRule(d *codec.Reader) (r TierRule, keep bool) {
 	r.Topic, r.Glob = readUint32(d), string(d.Prefixed())
 	state := d.Uvarint()
 	r.Off, r.UploadMs = state == tierRuleOff, d.Uvarint()
+	r.LocalMs, r.LocalBytes = d.Uvarint(), d.Uvarint()
 	d.Require(state <= tierRuleOff && r.Topic <= topicIDMax)
 	d.Require((r.Topic != 0 && r.Glob == "") || (r.Topic == 0 && ValidGlob(r.Glob) && !r.Off))
 	return r, state != tierRuleRemoved

@@ -4,9 +4,11 @@
 package eval
 
 import (
+	"errors"
 	"log/slog"
 	"time"
 
+	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/budget"
 	"ayder/internal/record"
@@ -35,10 +37,19 @@ type Env struct {
 type Reader interface {
 	// Read visits the sections of s that hold offsets of [offset, end), in order, until visit returns
 	// false. Without block it returns aof.ErrCold at the first section that is not in memory, or takes long to
-	// decompress. Sections are plain, and valid during the call. Any other error means damage.
+	// decompress. Sections are plain, and valid during the call. problem.TierUnavailable says that the messages exist,
+	// and cannot be read now. Any other error means damage.
 	Read(s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool) (next uint64, err error)
 	// ReadSince is a blocking Read that may skip sections whose records are all known to be older than sinceMs.
 	ReadSince(s record.Stream, offset, end, sinceMs uint64, visit func(record.Section) bool) (next uint64, err error)
+}
+
+// ReadProblem is what a client is told of a Reader's error.
+func ReadProblem(err error) error {
+	if errors.Is(err, problem.TierUnavailable) {
+		return problem.From(err)
+	}
+	return problem.Damaged.With("%v", err)
 }
 
 // IsGap reports whether a section stands for messages that a repair or compaction has removed. Its Base is where
