@@ -143,7 +143,7 @@ func (t *lossReport) wanted() func(*record.Section) bool {
 		if engine.IsInternal(sec.Stream) {
 			return live.Count(sec.Stream, sec.Base, next) > 0
 		}
-		floor, kept := t.state.NeededFrom(sec.Stream)
+		floor, kept := t.state.LocalFrom(sec.Stream)
 		return kept && floor < next
 	}
 }

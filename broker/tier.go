@@ -12,7 +12,8 @@ import (
 var ErrManifestChanged = engine.ErrManifestChanged
 
 // SetTierRule has a topic, or all that match a glob, tiered with these settings. nil turns that off, which works on a
-// full disk too. If nothing changes, nothing is written. The caller checks the token's rights.
+// full disk too. If nothing changes, nothing is written. The caller checks the token's rights. A topic that has evicted
+// must keep a rule.
 func (c *Call) SetTierRule(topicOrGlob string, s *engine.TierSettings) error {
 	return c.write(Catalogue, func(l *Loop) (command, error) {
 		topics, open := l.shard.Catalogue(), l.tierOpener(aof.NoWrites)
@@ -24,7 +25,7 @@ func (c *Call) SetTierRule(topicOrGlob string, s *engine.TierSettings) error {
 				return command{}, err
 			}
 			b, err := topics.TierPattern(open, topicOrGlob, s)
-			return command{batch: b, concern: l.CommandConcern()}, err
+			return command{batch: b, concern: l.CommandConcern()}, topicError(err, topicOrGlob)
 		}
 		t, err := l.broker.Topic([]byte(topicOrGlob))
 		if err != nil {

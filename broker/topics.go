@@ -197,7 +197,7 @@ func topicError(err error, name string) error {
 		return problem.BadCompaction.With("%v", err)
 	case errors.Is(err, engine.ErrCompactRocket), errors.Is(err, engine.ErrUnfinishedRocket):
 		return problem.NeedsSealed.With("%v", err)
-	case errors.Is(err, engine.ErrUntierable):
+	case errors.Is(err, engine.ErrUntierable), errors.Is(err, engine.ErrEvicted):
 		return problem.TierConflict.With("%v", err)
 	case errors.Is(err, engine.ErrTopicLimit):
 		return problem.LimitReached.With("%v", err)

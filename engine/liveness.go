@@ -8,7 +8,7 @@ import (
 	"ayder/internal/record"
 )
 
-// Freed is how many bytes of messages have ceased to be kept since the start, because their partition's floor moved or
+// Freed is how many bytes of messages have ceased to be kept since the start, because a floor or a local floor moved or
 // their topic was deleted: when it grows, the log has space to give back. Any goroutine may ask.
 func (e *Engine) Freed() uint64 { return e.freed.Load() }
 

@@ -30,7 +30,7 @@ func (e *Engine) Reach() uint64 {
 func (e *Engine) NeededBefore(begin uint64, first func(record.Stream) uint64) map[record.Stream]Range {
 	needed := make(map[record.Stream]Range)
 	for p := range SealedPartitions(e.AllTopics()) {
-		r := Range{e.SkipGaps(p.stream, p.Floor()), min(first(p.stream), p.Next())}
+		r := Range{e.SkipGaps(p.stream, p.FirstLocal()), min(first(p.stream), p.Next())}
 		if r.First < r.Next && e.TopicByID(p.stream.Topic).Created() < begin {
 			needed[p.stream] = r
 		}

@@ -24,7 +24,8 @@ const (
 	schemaBytes       = 200
 	definitionBytes   = 150
 	tierRuleBytes     = 48
-	manifestBytes     = 240
+	manifestBytes     = 256
+	localFloorBytes   = 16
 	tierFileBytes     = 80
 	tierEndBytes      = 24
 	tierPartBytes     = 40
@@ -46,7 +47,7 @@ func (m *Manifest) memoryBytes() int64 {
 		return 0
 	}
 	size := manifestBytes + len(m.Name) + len(m.Folder) + len(m.Branch) + len(m.Ends)*tierEndBytes +
-		8*(len(m.Gone)+len(m.Erased))
+		8*(len(m.Gone)+len(m.Erased)) + len(m.Local)*localFloorBytes
 	for _, note := range m.Notes {
 		size += tierNoteBytes + 8*len(note.Floors)
 	}

@@ -94,7 +94,7 @@ func (v *Salvager) unknownEnd(p *Partition) (open bool, lostMax uint64) {
 
 func (e *Engine) missingMessages(held func(record.Stream) Range) string {
 	for p := range SealedPartitions(e.AllTopics()) {
-		if p.Floor() == p.Next() {
+		if p.FirstLocal() == p.Next() {
 			continue
 		}
 		if gone := p.Except([]Range{held(p.stream)}); len(gone) > 0 {
@@ -117,9 +117,9 @@ func SealedPartitions(topics iter.Seq[*Topic]) iter.Seq[*Partition] {
 	}
 }
 
-// Except lists the offsets of the partition's messages that are not in the given ranges. Gaps have no messages.
+// Except lists the offsets of the partition's local messages that are not in the given ranges. Gaps have no messages.
 func (p *Partition) Except(ranges []Range) []Range {
-	return p.owner.engine.except(p.stream, Range{p.Floor(), p.Next()}, ranges)
+	return p.owner.engine.except(p.stream, Range{p.FirstLocal(), p.Next()}, ranges)
 }
 
 // except lists the offsets of a stream, within all, that are neither in the given ranges nor in gaps.

@@ -168,7 +168,8 @@ func (e *Engine) missingTierFiles(held func(record.Stream) Range) string {
 
 // PutManifest replaces old, which is nil if there is no head yet, with a copy of next, and appends file unless it is
 // nil. It returns that copy, which is the head once the batch is applied. If next is nil, it drops the manifest of a
-// deleted topic. Tiering must be nil. Errors: ErrManifestChanged, ErrNoTopic, ErrUntierable, ErrBadManifest.
+// deleted topic. Tiering must be nil. Only a topic that is tiered may evict.
+// Errors: ErrManifestChanged, ErrNoTopic, ErrUntierable, ErrBadManifest.
 func (c *Catalogue) PutManifest(
 	open Opener, topic uint32, old, next *Manifest, file *TierFile,
 ) (*record.Batch, *Manifest, error) {
@@ -227,6 +228,9 @@ func (c *Catalogue) admitManifest(topic uint32, old, next *Manifest, file *TierF
 			return fmt.Errorf("%w: partition %d has not reached offset %d", ErrBadManifest, i, offset)
 		}
 	}
+	if t != nil && next.evictedSince(old) > 0 {
+		return c.admitEviction(t)
+	}
 	return nil
 }
 
@@ -243,6 +247,10 @@ func (m *Manifest) whyNotAfter(old *Manifest, file *TierFile) string {
 		return "an end goes back"
 	case !reaches(m.Gone, old.Gone) || !reaches(m.Erased, old.Erased):
 		return "what is deleted or erased goes back"
+	case m.Evicted < old.Evicted || !reaches(m.localOffsets(), old.localOffsets()):
+		return "what is evicted goes back"
+	case m.Evicted > m.Next || !reaches(endOffsets(m.Ends), m.localOffsets()):
+		return "it evicts what is not uploaded"
 	case !file.follows(old.Ends) || !m.Pending.follows(m.Ends):
 		return "a file repeats offsets"
 	case !reaches(endOffsets(m.Ends), file.ends()):
@@ -314,6 +322,8 @@ func (e *Engine) applyManifest(sec section) error {
 	}
 	e.tiers.asOf.Store(sec.index)
 	e.tiers.pending = pendingTier{}
+	evicted := m.evictedSince(e.Manifest(topic))
 	e.setManifest(topic, m)
+	e.freed.Add(evicted) // afterwards, so that the pass which this starts sees the floors
 	return nil
 }

@@ -140,9 +140,10 @@ func (e *Engine) isTieredByName(t *Topic) bool {
 	return (t.tier != nil && !t.tier.Off) || e.tiers.pending.on == t.id
 }
 
-// CheckTiered returns ErrUntierable if the update would make a topic with a rule of its own untierable.
+// CheckTiered returns ErrUntierable if the update would make a topic untierable that has a rule of its own,
+// or has evicted.
 func (c *Catalogue) CheckTiered(t *Topic, u *RetentionUpdate) error {
-	if u.turnsUnfinishedOn() && c.engine.isTieredByName(t) {
+	if u.turnsUnfinishedOn() && (c.engine.isTieredByName(t) || c.engine.hasEvicted(t)) {
 		return fmt.Errorf(`topic %q is tiered, and one with "retain":"unfinished" %w`, t.Name(), ErrUntierable)
 	}
 	return nil
@@ -151,7 +152,7 @@ func (c *Catalogue) CheckTiered(t *Topic, u *RetentionUpdate) error {
 // whyTierForbidsCompaction returns "" if it does not. The files would keep what compaction promises to remove.
 func (e *Engine) whyTierForbidsCompaction(t *Topic) string {
 	switch coming := e.tiers.pending.head; {
-	case e.isTieredByName(t):
+	case e.isTieredByName(t), e.hasEvicted(t):
 		return "it is tiered"
 	case e.Manifest(t.id).hasFiles(), coming.hasFiles() && coming.Topic == t.id:
 		return "it was tiered, and its files are not deleted yet"
@@ -177,15 +178,22 @@ func (c *Catalogue) TierPattern(open Opener, glob string, to *TierSettings) (*re
 	if had == (to != nil) && (!had || old == r) {
 		return nil, nil
 	}
+	if to == nil {
+		if err := c.engine.admitPatternRemoval(glob); err != nil {
+			return nil, err
+		}
+	}
 	return c.logTierRule(open, r, to != nil)
 }
 
 // TierTopic gives t a rule of its own, with a command in the batch that open returns. If to is nil it turns tiering
 // off, despite the patterns that match now. It returns no batch if nothing changes. Tiering must be nil.
-// Error: ErrUntierable.
+// Errors: ErrUntierable, ErrEvicted.
 func (c *Catalogue) TierTopic(open Opener, t *Topic, to *TierSettings) (*record.Batch, error) {
 	r, keep := TierRule{Topic: t.id, Off: to == nil}, true
-	if to == nil {
+	if to == nil && c.engine.hasEvicted(t) {
+		return nil, fmt.Errorf("topic %q %w", t.Name(), ErrEvicted)
+	} else if to == nil {
 		_, keep = c.engine.tierPatternOf(t)
 	} else if why := c.whyUntierable(t); why != "" {
 		return nil, untierable(t, why)

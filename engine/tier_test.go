@@ -123,7 +123,7 @@ func TestWhichTierRuleATopicHas(t *testing.T) {
 	for _, name := range []string{"gone", "old", "other", "t" + deadSuffix} {
 		w.topic(name, 1)
 	}
-	all := TierRule{Glob: "*", TierSettings: TierSettings{3_600_000}}
+	all := TierRule{Glob: "*", TierSettings: TierSettings{UploadMs: 3_600_000}}
 	for name, want := range map[string]TierRule{
 		"t": {Topic: 1, TierSettings: all.TierSettings}, "off": {Topic: 4, Off: true}, "gone": all, "old": all,
 		"other": {Glob: "o*,-old*"}, "t" + deadSuffix: {},
@@ -259,6 +259,7 @@ func TestTheLargestHeadFitsItsLimit(t *testing.T) {
 	m := Manifest{
 		1, text[:NameBytesMax], text, text, most, most, slices.Repeat([]TierEnd{end}, TopicPartitionsMax), f,
 		most, most, most, slices.Repeat([]TierNote{{most, offsets}}, TierNotesMax), offsets, offsets,
+		most, slices.Repeat([]Mark{end.Mark}, TopicPartitionsMax),
 	}
 	body := m.appendTo(nil)
 	if size := len(body) + len(f.appendTo(nil)) + manifestOverheadBytes; size > ManifestBytesMax {

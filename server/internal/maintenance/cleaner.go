@@ -425,7 +425,7 @@ func (c *cleaner) dropLists() error {
 
 // rewrite removes the dead messages of some partitions from the files, however few they are.
 func (c *cleaner) rewrite(wanted func(*partitionState) bool) error {
-	live := liveness{Floors: floorsOf(c.m.Engine.NeededFrom), lists: c.publish()}
+	live := liveness{Floors: floorsOf(c.m.Engine.LocalFrom), lists: c.publish()}
 	lists := maps.Clone(live.lists)
 	maps.DeleteFunc(lists, func(s record.Stream, _ *liveList) bool { return !wanted(c.partitions[s]) })
 	if len(lists) == 0 {

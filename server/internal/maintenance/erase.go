@@ -93,7 +93,7 @@ func (e *eraser) run() error {
 		return aof.ErrBusy
 	}
 	left, err := e.eraseLog(last, aof.Erasure{
-		Live:     liveness{Floors: floorsOf(m.Engine.NeededFrom), keys: r.keys},
+		Live:     liveness{Floors: floorsOf(m.Engine.LocalFrom), keys: r.keys},
 		Obsolete: func(sec *record.Section) bool { return m.Engine.Obsolete(sec, retained.Groups) },
 	})
 	if err != nil {

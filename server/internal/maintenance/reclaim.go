@@ -181,7 +181,7 @@ func (r *reclaimer) compressionDue() bool {
 // cleaner's lists know only the messages that are left. That of keys need not be usable, since no value is freed.
 func (r *reclaimer) dropLostFront() {
 	if r.m.Log.Incomplete() {
-		live := liveness{Floors: floorsOf(r.m.Engine.FloorOf), keys: r.keys}
+		live := liveness{Floors: floorsOf(r.m.Engine.LocalFloorOf), keys: r.keys}
 		r.m.warnOnce(&r.lastFrontError, "cannot give up the missing segments", r.m.Log.DropLostFront(live))
 	}
 }
@@ -234,15 +234,15 @@ func (r *reclaimer) fullDiskPass() error {
 		r.m.Node.CheckpointBoth()
 	}
 	e := r.m.Engine
-	helps, err := r.reclaimAll(e.NeededFrom)
+	helps, err := r.reclaimAll(e.LocalFrom)
 	if err == nil && !helps && len(e.Pipelines()) > 0 && r.m.Log.Full() {
 		// As a last resort: a pipeline releases deleted messages only with its next step, which needs space.
-		helps, err = r.reclaimAll(e.FloorOf)
+		helps, err = r.reclaimAll(e.LocalFloorOf)
 	}
 	if err != nil || helps {
 		return err
 	}
-	return r.m.Log.RollIntoReserve(r.liveness(e.FloorOf))
+	return r.m.Log.RollIntoReserve(r.liveness(e.LocalFloorOf))
 }
 
 // reclaimAll frees everything that is not live, and makes the checkpoints that this requires. It helps if it has freed
@@ -323,7 +323,7 @@ func (r *reclaimer) usable(index uint64) bool {
 
 // awaitsCheckpoint reports whether there is a list that may not be used yet.
 func (r *reclaimer) awaitsCheckpoint() bool {
-	live := r.liveness(r.m.Engine.NeededFrom)
+	live := r.liveness(r.m.Engine.LocalFrom)
 	return live.keys != r.keys || len(live.lists) < len(r.lists)
 }
 
@@ -340,7 +340,7 @@ func (r *reclaimer) pass(dry bool) (aof.Reclaimed, error) {
 		o.KeepBytes = min(segmentsForFollowers*r.m.SegmentBytes, held*heldSpaceDivisor-r.m.SegmentBytes)
 		o.Needed, o.NeededBytes = cl.Needed, held
 	}
-	live := r.liveness(r.m.Engine.NeededFrom)
+	live := r.liveness(r.m.Engine.LocalFrom)
 	if dry {
 		live.keys, live.lists = r.keys, r.lists
 	}
@@ -356,13 +356,13 @@ func (r *reclaimer) heldBytesMax() int64 {
 	return int64(min(free, math.MaxInt64) / heldSpaceDivisor)
 }
 
-// firstExpiring is a partition's floor, or what takes its place for keys and durable streams. It only decides what is
+// firstExpiring is a partition's floor or local floor, or what takes its place for keys and durable streams. It only decides what is
 // left for later, so the list need not be usable.
 func (r *reclaimer) firstExpiring(s record.Stream) uint64 {
 	if r.keys != nil && engine.IsInternal(s) {
 		return r.keys.FirstExpiring(s)
 	}
-	return floorsOf(r.m.Engine.NeededFrom)(s)
+	return floorsOf(r.m.Engine.LocalFrom)(s)
 }
 
 func (r *reclaimer) liveness(first floorFunc) liveness {
@@ -440,7 +440,7 @@ func (a liveness) Alive(dst []aof.Range, s record.Stream, first, next uint64) []
 	return dst
 }
 
-// floorFunc is the engine's FloorOf or NeededFrom.
+// floorFunc is the engine's LocalFloorOf or LocalFrom.
 type floorFunc func(record.Stream) (offset uint64, kept bool)
 
 // floorsOf is what is alive of partitions. It reads atomics.
