@@ -2573,7 +2573,7 @@ paths:
                   patterns:
                     type: array
                     description: "those within the token's names, by precedence; absent from a list of several clusters"
-                    items: {type: object, required: [pattern, upload_ms], properties: {pattern: {type: string}, upload_ms: {type: integer, format: int64}}}
+                    items: {type: object, required: [pattern, upload_ms], properties: {pattern: {type: string}, upload_ms: {type: integer, format: int64}, local_ms: {type: integer, format: int64}, local_bytes: {type: integer, format: int64}}}
                   unreachable: {$ref: '#/components/schemas/Unreachable'}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
@@ -2594,7 +2594,8 @@ paths:
       tags: [topics]
       summary: Upload a topic, or all that match a pattern, as Parquet files
       description: |
-        `/docs/tiering` explains it. Without `upload_ms`, a topic or pattern that is tiered already keeps its settings.
+        `/docs/tiering` explains it. A setting that is left out keeps its value.
+        With `local_ms` or `local_bytes`, older messages are evicted from the disk, and the store has their only copy.
         A compacted or rocket topic, or one that retains only unfinished messages, gets 409 `tier_conflict`. So does any topic or pattern if the
         leader has no `--tier-to`.
       x-role: admin
@@ -2608,6 +2609,8 @@ paths:
               additionalProperties: false
               properties:
                 upload_ms: {type: integer, format: int64, minimum: 0, maximum: 31622400000, description: 'the longest wait before a message is uploaded; 0: the default, an hour'}
+                local_ms: {type: integer, format: int64, minimum: 0, description: 'uploaded messages that are older are evicted; 0: no limit'}
+                local_bytes: {type: integer, format: int64, minimum: 0, description: 'the oldest uploaded messages are evicted while the whole topic has more on disk, counted like `max_bytes`; 0: no limit'}
       responses:
         '200': {description: The settings in force, content: {application/json: {schema: {$ref: '#/components/schemas/TierRule'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -4083,6 +4086,8 @@ components:
         pattern: {type: string, description: 'the pattern of the call, or the one by which the topic is tiered'}
         tiered: {type: boolean}
         upload_ms: {type: integer, format: int64}
+        local_ms: {type: integer, format: int64, description: absent without a limit}
+        local_bytes: {type: integer, format: int64, description: absent without a limit}
         warning: {type: string, description: 'a number seems to lack its unit, or a pattern matches nothing or was not tiered'}
     TierStatus:
       type: object

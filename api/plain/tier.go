@@ -2,6 +2,7 @@ package plain
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strings"
 
@@ -17,12 +18,43 @@ import (
 const hiddenTierFailure = "the reason is in the server's log, and is shown to a token with the admin role and no prefix"
 
 type tierRuleAnswer struct {
-	OK       ok     `json:"ok"`
-	Topic    string `json:"topic,omitempty"`
-	Pattern  string `json:"pattern,omitempty"`
-	Tiered   bool   `json:"tiered"`
-	UploadMs uint64 `json:"upload_ms,omitempty"`
-	Warning  string `json:"warning,omitempty"`
+	OK      ok     `json:"ok"`
+	Topic   string `json:"topic,omitempty"`
+	Pattern string `json:"pattern,omitempty"`
+	Tiered  bool   `json:"tiered"`
+	tierSettings
+	Warning string `json:"warning,omitempty"`
+}
+
+// tierSettings are those in force. A limit that is not set is left out.
+type tierSettings struct {
+	UploadMs   uint64 `json:"upload_ms,omitempty"`
+	LocalMs    uint64 `json:"local_ms,omitempty"`
+	LocalBytes uint64 `json:"local_bytes,omitempty"`
+}
+
+func tierSettingsOf(rule engine.TierRule) tierSettings {
+	return tierSettings{cmp.Or(rule.UploadMs, uint64(tier.UploadDefault.Milliseconds())), rule.LocalMs, rule.LocalBytes}
+}
+
+// tierChange has nil for what stays as it is.
+type tierChange struct {
+	UploadMs   *uint64 `json:"upload_ms"`
+	LocalMs    *uint64 `json:"local_ms"`
+	LocalBytes *uint64 `json:"local_bytes"`
+}
+
+func (q tierChange) apply(s *engine.TierSettings) error {
+	setIfGiven(&s.UploadMs, q.UploadMs)
+	setIfGiven(&s.LocalMs, q.LocalMs)
+	setIfGiven(&s.LocalBytes, q.LocalBytes)
+	switch {
+	case s.UploadMs > wire.DelayMsMax:
+		return problem.BadJSON.With("upload_ms must be at most 366 days")
+	case max(s.LocalMs, s.LocalBytes) > math.MaxInt64:
+		return problem.BadJSON.With("local_ms and local_bytes must be below 2^63; 0 lifts the limit")
+	}
+	return nil
 }
 
 func newTierRuleAnswer(name string) tierRuleAnswer {
@@ -34,22 +66,19 @@ func newTierRuleAnswer(name string) tierRuleAnswer {
 
 // PutTier turns tiering on for a topic or a pattern. Settings that the request leaves out stay as they are.
 func PutTier(r *Request) (any, error) {
-	var q struct {
-		UploadMs *uint64 `json:"upload_ms"`
-	}
+	var q tierChange
 	if err := r.optionalBody(&q); err != nil {
 		return nil, err
-	}
-	if q.UploadMs != nil && *q.UploadMs > wire.DelayMsMax {
-		return nil, problem.BadJSON.With("upload_ms must be at most 366 days")
 	}
 	name := r.Path["topic"]
 	a := newTierRuleAnswer(name)
 	rule, on := tierRuleOf(r.Server.Broker.Engine(), name)
-	setIfGiven(&rule.UploadMs, q.UploadMs)
-	a.Tiered, a.UploadMs = true, uploadMsOf(rule)
-	a.Warning = unitWarning(r.Body, "upload_ms")
-	if on && a.Topic != "" && rule.Glob != "" && q.UploadMs == nil { // a rule of its own would leave the pattern
+	if err := q.apply(&rule.TierSettings); err != nil {
+		return nil, err
+	}
+	a.Tiered, a.tierSettings = true, tierSettingsOf(rule)
+	a.Warning = unitWarning(r.Body, "local_ms", "local_bytes", "upload_ms")
+	if on && a.Topic != "" && rule.Glob != "" && q == (tierChange{}) { // a rule of its own would leave the pattern
 		a.Pattern = r.visiblePattern(rule.Glob)
 		return a, r.Confirm()
 	}
@@ -114,8 +143,8 @@ func DescribeTier(r *Request) (any, error) {
 // ListTiers shows the topics that are tiered or have files, and the patterns within the token's names.
 func ListTiers(r *Request) (any, error) {
 	type pattern struct {
-		Pattern  string `json:"pattern"`
-		UploadMs uint64 `json:"upload_ms"`
+		Pattern string `json:"pattern"`
+		tierSettings
 	}
 	type answer struct {
 		OK       ok            `json:"ok"`
@@ -134,7 +163,7 @@ func ListTiers(r *Request) (any, error) {
 	a := answer{Tiers: []tier.Status{}, Count: len(list), Patterns: []pattern{}}
 	for _, rule := range r.Server.Broker.Engine().TierPatterns() {
 		if r.CoversGlob(rule.Glob) {
-			a.Patterns = append(a.Patterns, pattern{rule.Glob, uploadMsOf(rule)})
+			a.Patterns = append(a.Patterns, pattern{rule.Glob, tierSettingsOf(rule)})
 		}
 	}
 	return withItems(r, a, list)
@@ -187,10 +216,6 @@ func tierRuleOf(e *engine.Engine, topicOrGlob string) (none engine.TierRule, on 
 		}
 	}
 	return none, false
-}
-
-func uploadMsOf(rule engine.TierRule) uint64 {
-	return cmp.Or(rule.UploadMs, uint64(tier.UploadDefault.Milliseconds()))
 }
 
 // tieredOf reports whether a topic is uploaded. It is nil if it is not, and has no files either.

@@ -32,6 +32,10 @@ func TestTieringKeepsItsSettings(t *testing.T) {
 	p.do("PUT /broker/topics/own/tier {}", `"upload_ms":600000`)
 	run("topic describe own", "Tiering: running, files 0, waiting messages 1")
 
+	run("topic tier own --local 168h --local-bytes 500MB", `"upload_ms":600000,"local_ms":604800000,"local_bytes":500000000`)
+	run("topic tier own --local 0", `"upload_ms":600000,"local_bytes":500000000`)
+	p.do(`PUT /broker/topics/own/tier {"local_ms":"7d","local_bytes":0}`, `"local_ms":604800000`, "!local_bytes")
+
 	run("topic tier o.* --upload 20m", `"pattern":"o.*"`, "!warning")
 	run("topic tier o.*", `"upload_ms":1200000`)
 	run("topic tier o.matched", `"pattern":"o.*"`, `"upload_ms":1200000`)
@@ -52,15 +56,15 @@ func TestMistakesInTieringAreExplained(t *testing.T) {
 	p.put("t", "1")
 	p.do(`POST /broker/topics {"name":"table","compact":true}`, "!error")
 	for body, text := range map[string]string{
-		`{"local_ms":1}`: "local_ms", `{"local_bytes":1}`: "local_bytes", `{"uplaod_ms":1}`: "uplaod_ms",
+		`{"local_ms":-1}`: "local_ms", `{"local_bytes":"1h"}`: "local_bytes", `{"uplaod_ms":1}`: "uplaod_ms",
 		`{"upload_ms":-1}`: "upload_ms", `{"upload_ms":"400d"}`: "366 days", `[]`: "bad_json",
 	} {
 		p.do("PUT /broker/topics/t/tier "+body, "error", text)
 	}
 	for line, text := range map[string]string{
-		"t --local 1h": "--local", "t --upload 10": "want a duration", "t --off --upload 1h": "mutually exclusive",
+		"t --local 7": "want a duration", "t --upload 10": "want a duration", "t --off --upload 1h": "mutually exclusive",
 		"--off": "needs a topic", "t --prune=false": "nothing to do", "none": "unknown_topic", "table": "compacted",
-		"t?*": "only wildcard", "none --resume": "unknown_topic",
+		"t?*": "only wildcard", "none --resume": "unknown_topic", "t --local-bytes 1GB --off": "mutually exclusive",
 	} {
 		p.has(p.command("", "topic tier "+line), text, "!status 0")
 	}

@@ -18,18 +18,25 @@ const tierNotes = `Without a name, it lists the tiered topics and patterns. With
 and changes nothing if it is on already. A pattern has a star, as in 'orders.*', and covers future
 topics too. The server needs --tier-to.
 
+With --local or --local-bytes, older messages are evicted: they leave the disk, and are read from
+the bucket, which then has their only copy. Backups do not hold them, and from the first eviction
+on, the topic's tiering cannot be turned off. A setting that you leave out keeps its value.
+
 After a restore, use --resume only when the original server no longer runs.
 `
 
 var tierViews = []view{
 	{"tiers", "topic state deleted upload_ms files bytes lag_messages lag_ms skipped_messages location reason"},
-	{"patterns", "pattern upload_ms"},
+	{"patterns", "pattern upload_ms local_ms local_bytes"},
 }
 
 func tierPath(name string) string { return "/broker/topics/" + segment(name) + "/tier" }
 
 func topicTier(f *pflag.FlagSet) func(*session, []string) error {
 	upload := ageFlag(f, "upload", "upload a message at the latest after this long (at first an hour)")
+	local := ageFlag(f, "local", "evict uploaded messages from the disk after this long; 0 lifts the limit")
+	localBytes := sizeFlag(f, "local-bytes",
+		"evict the oldest when the whole topic has more than this on disk, before compression; 0 lifts the limit")
 	off := f.Bool("off", false, "stop uploading; the files stay until their messages are deleted")
 	status := f.Bool("status", false, "show the state, the lag and where the files are")
 	resume := f.Bool("resume", false, "write to the store again, after a restore or a change of the store")
@@ -37,7 +44,16 @@ func topicTier(f *pflag.FlagSet) func(*session, []string) error {
 	listAll := listing{view: tierViews[0], whole: true}.build(f)
 	return func(s *session, args []string) error {
 		var given []string
-		for _, name := range []string{"upload", "off", "status", "resume", "prune", "all-clusters"} {
+		settings := map[string]int64{}
+		set := func(flag, field string, value int64) {
+			if f.Changed(flag) {
+				settings[field], given = value, []string{"--" + flag} // settings go together, so they count as one
+			}
+		}
+		set("upload", "upload_ms", upload.Milliseconds())
+		set("local", "local_ms", local.Milliseconds())
+		set("local-bytes", "local_bytes", *localBytes)
+		for _, name := range []string{"off", "status", "resume", "prune", "all-clusters"} {
 			if flag := f.Lookup(name); flag.Changed && flag.Value.String() != "false" {
 				given = append(given, "--"+name)
 			}
@@ -70,8 +86,8 @@ func topicTier(f *pflag.FlagSet) func(*session, []string) error {
 			return usagef("nothing to do; to turn tiering on, give only the name")
 		}
 		q := call{method: http.MethodPut, path: tierPath(args[0]), repeat: true}
-		if f.Changed("upload") {
-			q.body, _ = json.Marshal(map[string]int64{"upload_ms": upload.Milliseconds()}) // A number cannot fail.
+		if len(settings) > 0 {
+			q.body, _ = json.Marshal(settings) // Numbers cannot fail.
 		}
 		return s.printAnswer(q)
 	}
