@@ -46,6 +46,7 @@ func (v *Salvager) reserve(s record.Stream, next uint64) error {
 // giveUpMessages makes gaps of the messages that are not held, and of those that a hole may have had after them.
 func (v *Salvager) giveUpMessages() {
 	for p := range SealedPartitions(slices.Values(v.Topics())) {
+		v.giveUpEvicted(p)
 		sound, doubt := v.intactOffsets(p)
 		for _, g := range p.Except(sound) {
 			v.reportLoss("%s offsets %d to %d%s", p.name(), g.First, g.Next-1, doubt)

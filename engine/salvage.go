@@ -33,6 +33,9 @@ type Salvager struct {
 	lostSteps    map[uint32]bool   // by pipeline: some of its journaled steps are missing
 	headAt       map[uint32]uint64 // by topic: the index of its manifest's last command
 	tierFiles    map[uint32]uint64 // by topic: the end that its manifest's stream is known to have had
+
+	entries map[uint32][]heldEntry    // by topic
+	filed   map[record.Stream][]Range // the offsets that these lead to
 }
 
 // Range is the offsets from First up to but not including Next.
@@ -67,6 +70,7 @@ func NewSalvager(e *Engine) *Salvager {
 		Engine: e, held: map[record.Stream]heldRecords{}, skipped: map[*Partition]bool{},
 		streamLosses: map[string]*streamLoss{}, lostSteps: map[uint32]bool{},
 		headAt: map[uint32]uint64{}, tierFiles: map[uint32]uint64{},
+		entries: map[uint32][]heldEntry{}, filed: map[record.Stream][]Range{},
 	}
 }
 
@@ -90,6 +94,9 @@ func (v *Salvager) NotePresent(f record.Frame) error {
 		}
 		if sec.IsCompressed() {
 			v.compressedUsed.Store(true)
+		}
+		if isManifest(sec.Stream) {
+			v.noteEntries(&sec)
 		}
 		h := v.held[sec.Stream]
 		ranges, next := h.ranges, sec.Base+uint64(sec.Count)

@@ -62,7 +62,7 @@ func readManifest(d *codec.Reader, topic uint32) *Manifest {
 		m.Pending = readTierFile(d)
 		d.Require(m.Pending.Number == m.Next)
 	}
-	d.Require(ValidName(m.Name) && m.Folder != "" && m.First <= m.Next)
+	d.Require(ValidName(m.Name) && m.Folder != "" && m.First <= m.Next && m.Evicted <= m.Next)
 	return m
 }
 
@@ -89,12 +89,20 @@ func (f *TierFile) appendTo(b []byte) []byte {
 
 // ReadTierFile decodes a record of a ManifestStream. The result shares no memory with it.
 func ReadTierFile(m *record.Record) (*TierFile, error) {
-	d := codec.NewReader(m.Value)
-	f := readTierFile(&d)
-	if d.Done() {
-		return f, nil
+	f, _, err := readTierEntry(m.Value)
+	return f, err
+}
+
+// entryIn is the value of the file's record. The folder lets a repair find the file when all heads are lost.
+func (f *TierFile) entryIn(folder string) []byte { return appendPrefixed(f.appendTo(nil), folder) }
+
+func readTierEntry(value []byte) (f *TierFile, folder string, err error) {
+	d := codec.NewReader(value)
+	f, folder = readTierFile(&d), readTierText(&d)
+	if d.Done() && folder != "" {
+		return f, folder, nil
 	}
-	return nil, fmt.Errorf("entry of a manifest in %d bytes: %w", len(m.Value), record.ErrMalformed)
+	return nil, "", fmt.Errorf("entry of a manifest in %d bytes: %w", len(value), record.ErrMalformed)
 }
 
 func readTierFile(d *codec.Reader) *TierFile {

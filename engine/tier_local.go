@@ -19,10 +19,17 @@ func (e *Engine) LocalFloor(s record.Stream) uint64 { return e.localMark(s).Offs
 func (e *Engine) localMark(s record.Stream) Mark { return e.Manifest(s.Topic).local(int(s.Partition)) }
 
 func (m *Manifest) local(partition int) Mark {
-	if m == nil || partition >= len(m.Local) {
+	if m == nil {
 		return Mark{}
 	}
-	return m.Local[partition]
+	return markOf(m.Local, partition)
+}
+
+func markOf(marks []Mark, partition int) Mark {
+	if partition >= len(marks) {
+		return Mark{}
+	}
+	return marks[partition]
 }
 
 // LocalFrom is the first offset that the log must hold: NeededFrom, or the local floor if that is higher. It does not

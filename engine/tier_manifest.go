@@ -186,7 +186,7 @@ func (c *Catalogue) PutManifest(
 		}
 	}
 	if file != nil {
-		entry = file.appendTo(nil)
+		entry = file.entryIn(next.Folder)
 		if _, err := ReadTierFile(&record.Record{Value: entry}); err != nil {
 			return nil, nil, fmt.Errorf("%w: the entry is inconsistent, or exceeds a limit", ErrBadManifest)
 		}

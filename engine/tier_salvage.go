@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"encoding/binary"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -27,7 +29,7 @@ func (v *Salvager) prepareManifest(sec *section) error {
 }
 
 // reserveForManifests makes sure that no new message gets an offset that counts as uploaded, and that no new entry gets
-// the stream and the offset of one that the log holds.
+// the stream and the offset of one that the log holds. Then it settles which messages the log has to hold.
 func (v *Salvager) reserveForManifests() error {
 	for s, h := range v.held {
 		if isManifest(s) {
@@ -44,6 +46,35 @@ func (v *Salvager) reserveForManifests() error {
 			if err := v.reserve(record.Stream{Topic: m.Topic, Partition: uint32(i)}, offset); err != nil {
 				return err
 			}
+		}
+		if err := errors.Join(v.restoreFloors(m.Topic, m.Gone), v.restoreFloors(m.Topic, m.Erased)); err != nil {
+			return err
+		}
+	}
+	for _, t := range v.Topics() {
+		if err := v.fitLocalFloors(t); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// restoreFloors deletes again what the files have lost to floors whose commands are lost. Otherwise a file that counts
+// as deleted would be needed.
+func (v *Salvager) restoreFloors(topic uint32, floors []uint64) error {
+	for i, offset := range floors {
+		p, err := v.partition(record.Stream{Topic: topic, Partition: uint32(i)}, Sealed)
+		if err != nil {
+			return err
+		}
+		if p == nil || p.rocket != nil || offset <= p.Floor() {
+			continue
+		}
+		v.skip(p, offset)
+		body := binary.LittleEndian.AppendUint64(nil, p.MarkBelow(offset).Bytes)
+		sec := section{Section: record.Section{Base: offset, Body: body}, index: v.index, timeMs: p.owner.timeMs}
+		if err := p.applyFloor(sec); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -65,7 +96,7 @@ func (v *Salvager) giveUpTierFiles() {
 	}
 	for old := range v.Manifests() {
 		m, s := *old, ManifestStream(old.Topic)
-		for _, r := range v.tierFilesExcept(old, v.held[s].ranges) {
+		for _, r := range v.tierFilesExcept(old, v.entryNumbers(m.Topic)) {
 			v.reportLoss("the entries of tiered files %d to %d of topic %s; the files stay in the store",
 				r.First, r.Next-1, m.Name)
 			v.addGap(s, Gap(r))
@@ -78,9 +109,24 @@ func (v *Salvager) giveUpTierFiles() {
 			v.reportLoss("perhaps the last uploads of topic %s, which will be repeated; "+
 				"ayder topic tier --prune then removes the duplicates", m.Name)
 		}
-		v.fitManifest(&m)
+		if t := v.TopicByID(m.Topic); t != nil {
+			v.rewindUploads(t, &m)
+			v.fitManifest(t, &m)
+		}
 		v.setManifest(m.Topic, &m)
 	}
+}
+
+func (v *Salvager) entryNumbers(topic uint32) (numbers []Range) {
+	for _, h := range v.entries[topic] {
+		numbers = appendRange(numbers, Range{h.number, h.number + 1})
+	}
+	return numbers
+}
+
+// headKnownAt is the index up to which a topic's head is known to be the newest.
+func (v *Salvager) headKnownAt(topic uint32) uint64 {
+	return max(v.headAt[topic], v.damage.Checkpoint, v.tiers.skipTo)
 }
 
 // replaceLostHead gives a topic whose stream has had entries a manifest that goes on behind them. The folder was lost
@@ -96,7 +142,7 @@ func (v *Salvager) replaceLostHead(t *Topic) {
 
 // unknownTierFiles is how many numbers, from next on, the holes after a head may have given to files.
 func (v *Salvager) unknownTierFiles(m *Manifest, next uint64) (n uint64) {
-	known, stale := max(v.headAt[m.Topic], v.damage.Checkpoint, v.tiers.skipTo), false
+	known, stale := v.headKnownAt(m.Topic), false
 	for _, h := range v.damage.Holes {
 		if h.Last > known {
 			stale = true
@@ -111,17 +157,12 @@ func (v *Salvager) unknownTierFiles(m *Manifest, next uint64) (n uint64) {
 	return n
 }
 
-// fitManifest takes back what a head says of floors whose commands are lost, so that no file of a kept message counts
-// as dead. It also counts bytes as the partitions do, which lack those of missing messages.
-func (v *Salvager) fitManifest(m *Manifest) {
-	t := v.TopicByID(m.Topic)
-	if t == nil {
-		return
-	}
-	m.Gone, m.Erased = capOffsets(m.Gone, t, (*Partition).Next), capOffsets(m.Erased, t, (*Partition).Floor)
-	m.Notes, m.Ends = slices.Clone(m.Notes), slices.Clone(m.Ends)
+// fitManifest takes back what a head's notes say of floors whose commands are lost, so that no file of a kept message
+// counts as dead. It also counts bytes as the partitions do, which lack those of missing messages.
+func (v *Salvager) fitManifest(t *Topic, m *Manifest) {
+	m.Notes, m.Ends, m.Local = slices.Clone(m.Notes), slices.Clone(m.Ends), slices.Clone(m.Local)
 	for i := range m.Notes {
-		m.Notes[i].Floors = capOffsets(m.Notes[i].Floors, t, (*Partition).Floor)
+		m.Notes[i].Floors = capToFloors(m.Notes[i].Floors, t)
 	}
 	if m.Pending != nil {
 		m.Pending = new(*m.Pending)
@@ -131,6 +172,9 @@ func (v *Salvager) fitManifest(m *Manifest) {
 		if v.skipped[p] && i < len(m.Ends) {
 			m.Ends[i].Bytes = p.MarkBelow(m.Ends[i].Offset).Bytes
 		}
+		if v.skipped[p] && i < len(m.Local) {
+			m.Local[i].Bytes = p.MarkBelow(m.Local[i].Offset).Bytes
+		}
 		if v.skipped[p] && m.Pending != nil && i < len(m.Pending.Parts) {
 			end := &m.Pending.Parts[i].End
 			end.Bytes = p.MarkBelow(end.Offset).Bytes
@@ -138,9 +182,9 @@ func (v *Salvager) fitManifest(m *Manifest) {
 	}
 }
 
-func capOffsets(offsets []uint64, t *Topic, most func(*Partition) uint64) (capped []uint64) {
+func capToFloors(offsets []uint64, t *Topic) (capped []uint64) {
 	for i, offset := range offsets[:min(len(offsets), len(t.partitions))] {
-		capped = append(capped, min(offset, most(t.partitions[i])))
+		capped = append(capped, min(offset, t.partitions[i].Floor()))
 	}
 	return capped
 }

@@ -102,12 +102,13 @@ func sampleTiers(t testing.TB, shards int) *world {
 	for _, name := range []string{"gone", "dropped", "off"} {
 		w.topic(name, 1)
 	}
-	hourly := &TierSettings{UploadMs: 3_600_000}
+	hourly := &TierSettings{3_600_000, 7_200_000, 500}
 	w.do(tierPattern("*", hourly), tierPattern("o*,-old*", &TierSettings{}), tierPattern("x*", hourly),
 		tierPattern("x*", nil), tierTopic("t", hourly), tierTopic("gone", hourly), tierTopic("off", nil),
 		changeHead(2, func(*Manifest) {}), changeHead(3, func(*Manifest) {}), beginUpload(1, 4),
 		changeHead(1, func(m *Manifest) {
 			m.First, m.Skipped = 1, 6
+			m.Evicted, m.Local = 1, []Mark{{1, 25}}
 			m.Gone, m.Erased = []uint64{1}, []uint64{2, 0}
 			m.Notes = []TierNote{{1000, []uint64{1, 0}}, {2000, []uint64{2}}}
 		}))
@@ -123,7 +124,7 @@ func TestWhichTierRuleATopicHas(t *testing.T) {
 	for _, name := range []string{"gone", "old", "other", "t" + deadSuffix} {
 		w.topic(name, 1)
 	}
-	all := TierRule{Glob: "*", TierSettings: TierSettings{UploadMs: 3_600_000}}
+	all := TierRule{Glob: "*", TierSettings: TierSettings{3_600_000, 7_200_000, 500}}
 	for name, want := range map[string]TierRule{
 		"t": {Topic: 1, TierSettings: all.TierSettings}, "off": {Topic: 4, Off: true}, "gone": all, "old": all,
 		"other": {Glob: "o*,-old*"}, "t" + deadSuffix: {},
@@ -132,7 +133,8 @@ func TestWhichTierRuleATopicHas(t *testing.T) {
 			t.Errorf("%s has %+v, want %+v", name, got, want)
 		}
 	}
-	w.do(tierPattern("*", nil), tierTopic("t", nil))
+	w.dropTopic("t") // which has evicted
+	w.do(tierPattern("*", nil))
 	if got, want := w.e.TierRules(), []TierRule{{Topic: 4, Off: true}, {Glob: "o*,-old*"}}; !slices.Equal(got, want) {
 		t.Errorf("the rules are %+v, want %+v", got, want)
 	}
@@ -225,6 +227,10 @@ func TestAHeadOnlyMovesForward(t *testing.T) {
 		"fewer skipped":             withoutFile(func(m *Manifest) { m.Skipped = 0 }),
 		"less gone":                 withoutFile(func(m *Manifest) { m.Gone = []uint64{0} }),
 		"less erased":               withoutFile(func(m *Manifest) { m.Erased = nil }),
+		"fewer evicted files":       withoutFile(func(m *Manifest) { m.Evicted = 0 }),
+		"a lower local floor":       withoutFile(func(m *Manifest) { m.Local = nil }),
+		"an evicted pending file":   withoutFile(func(m *Manifest) { m.Evicted = 3 }),
+		"evicted before its upload": withoutFile(func(m *Manifest) { m.Local = []Mark{{Offset: 3}} }),
 		"too many notes":            withoutFile(func(m *Manifest) { m.Notes = make([]TierNote, TierNotesMax+1) }),
 		"future messages":           withoutFile(pendUpTo(6)),
 		"a future partition":        withoutFile(func(m *Manifest) { m.Ends = append(m.Ends, TierEnd{}, TierEnd{}) }),
@@ -262,7 +268,7 @@ func TestTheLargestHeadFitsItsLimit(t *testing.T) {
 		most, slices.Repeat([]Mark{end.Mark}, TopicPartitionsMax),
 	}
 	body := m.appendTo(nil)
-	if size := len(body) + len(f.appendTo(nil)) + manifestOverheadBytes; size > ManifestBytesMax {
+	if size := len(body) + len(f.entryIn(text)) + manifestOverheadBytes; size > ManifestBytesMax {
 		t.Errorf("it takes %d bytes, not at most %d", size, ManifestBytesMax)
 	}
 	if got, err := readManifestCommand(&record.Section{Base: 1, Body: body}); !reflect.DeepEqual(got, &m) {
@@ -397,7 +403,7 @@ func TestWhatARepairSaysOfManifests(t *testing.T) {
 		gaps []Gap
 		next uint64
 	}{
-		{Hole{4, 4, 0, ends(1)}, 0, "the entries of tiered files 0 to 0 of topic t", []Gap{{0, 1}}, 2},
+		{Hole{4, 4, 0, ends(1)}, 0, "the entries of tiered files 0 to 0 of topic t", []Gap{{0, 1}, {1, 2}}, 2},
 		{Hole{5, 6, 0, ends(2)}, 0, "perhaps the last uploads of topic t", []Gap{{1, 3}}, 3},
 		{Hole{5, 6, 0, ends(2)}, 6, "perhaps the last uploads of topic t", []Gap{{1, 3}}, 3},
 		{Hole{3, 6, 0, ends(2)}, 0, "the list of the tiered files of topic t", []Gap{{2, 3}}, 3},
@@ -429,13 +435,13 @@ func TestAHeadAheadOfItsPartition(t *testing.T) {
 }
 
 func FuzzReadTierFile(f *testing.F) {
-	f.Add(sampleTiers(f, 1).e.Manifest(1).Pending.appendTo(nil))
+	f.Add(sampleTiers(f, 1).e.Manifest(1).Pending.entryIn("folder"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		file, err := ReadTierFile(&record.Record{Value: b})
 		if err != nil {
 			return
 		}
-		if again, err := ReadTierFile(&record.Record{Value: file.appendTo(nil)}); !reflect.DeepEqual(again, file) {
+		if again, err := ReadTierFile(&record.Record{Value: file.entryIn("folder")}); !reflect.DeepEqual(again, file) {
 			t.Fatalf("%+v comes back as %+v: %v", file, again, err)
 		}
 	})
