@@ -113,15 +113,19 @@ func New(o Options) *Broker {
 		queries = min(queries, most)
 	}
 	b.parallel, b.waitMemory = n, budget.NewSemaphore(o.Memory.Share(waitMemoryBytes))
-	reading := eval.PoolOptions{Parallel: readers, Started: readers, Queued: readQueueMax, NewReader: b.newReader}
+	reading := eval.PoolOptions{
+		Parallel: readers, Started: readers, Queued: readQueueMax, StandIns: standInsMax, NewReader: b.newReader,
+	}
 	b.readers, b.shortReaders = eval.NewPool(reading), eval.NewPool(reading)
 	b.renderers = eval.NewPool(eval.PoolOptions{Parallel: n, Started: n, NewReader: b.newRenderReader})
 	b.queryWorkers = eval.NewPool(eval.PoolOptions{
 		Parallel: n, Started: queries, Queued: 2*queriesQueuedMax + queries - 1, // one token gets half
-		Prepare: o.Background, NewReader: b.newReader,
+		StandIns: queries, // a query that waits still holds its state
+		Prepare:  o.Background, NewReader: b.newReader,
 	})
 	b.pipelineWorkers = eval.NewPool(eval.PoolOptions{
-		Parallel: n, Started: n, Queued: pipelinesQueuedMax, Prepare: o.Background, NewReader: b.newReader,
+		Parallel: n, Started: n, Queued: pipelinesQueuedMax, StandIns: standInsMax,
+		Prepare: o.Background, NewReader: b.newReader,
 	})
 	return b
 }

@@ -29,6 +29,7 @@ type Options struct {
 
 	OpenLog   func(l *netpoll.Loop, wake func()) (Log, error) // called once on every loop that owns a shard
 	NewReader func() Reader
+	Remote    Remote       // nil: evicted messages are unavailable
 	LogErr    func() error // why the log has stopped; may be nil
 	Prepared  func() bool  // whether the log has had space for writes since the start; nil: always
 	NoInodes  func() bool  // whether a shortage is one of inodes; it must not block, and may be nil

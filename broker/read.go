@@ -21,16 +21,6 @@ var ErrCold = aof.ErrCold
 // ReadProblem is what a client is told of a Reader's error.
 func ReadProblem(err error) error { return eval.ReadProblem(err) }
 
-// Prefetch reports whether a read at an offset can begin without waiting for the tier store. If not, and without an
-// error, it has begun to fetch, and calls done, which may be nil, on some goroutine when that has ended. It does not
-// block, and any goroutine may call it.
-func (b *Broker) Prefetch(s record.Stream, offset uint64, done func()) (ready bool, err error) {
-	if offset >= b.options.Engine.LocalFloor(s) {
-		return true, nil
-	}
-	return false, problem.TierUnavailable.With("this node has no tier store")
-}
-
 // Reader is the loop's own. It must not be asked to block.
 func (l *Loop) Reader() Reader { return l.reader }
 
@@ -52,7 +42,7 @@ func (c ReadCost) Short() bool { return c < LongRead }
 // ReadCost estimates a read of up to limit messages from [offset, end). The costs of several reads add up. It does not
 // block, and any goroutine may call it.
 func (b *Broker) ReadCost(s record.Stream, offset, end, limit uint64) ReadCost {
-	if b.options.ReadCost == nil {
+	if b.options.ReadCost == nil || offset < b.options.Engine.LocalFloor(s) {
 		return LongRead
 	}
 	return ReadCost(b.options.ReadCost(s, offset, end, limit))
@@ -175,7 +165,7 @@ func Newest(r Reader, s record.Stream, from, end uint64) (offset, timeMs uint64,
 }
 
 func (b *Broker) newReader() Reader {
-	return topicReader{b.options.Engine, b.options.NewReader(), &b.clock}
+	return newTopicReader(b.options.Engine, b.options.NewReader(), b.options.Remote, &b.clock)
 }
 
 // newRenderReader returns a Reader that does not wait for the disk, but has time to decompress.
@@ -184,14 +174,30 @@ func (b *Broker) newRenderReader() Reader {
 	if log, ok := r.(*aof.Reader); ok {
 		log.OffLoop = true
 	}
-	return topicReader{b.options.Engine, r, &b.clock}
+	return newTopicReader(b.options.Engine, r, b.options.Remote, &b.clock)
 }
 
-// topicReader is a Reader that finds the messages of rocket topics where they are.
+// topicReader is a Reader that finds messages where they are: in the log, in the tier store, or in a rocket topic's
+// memory.
 type topicReader struct {
 	engine *engine.Engine
 	log    Reader
+	tiers  *tierReader
 	clock  *logClock
+}
+
+func newTopicReader(e *engine.Engine, log Reader, remote Remote, clock *logClock) topicReader {
+	return topicReader{e, log, newTierReader(e, remote), clock}
+}
+
+// WaitWith implements eval.WorkerReader.
+func (r topicReader) WaitWith(aside func(wait func())) { r.tiers.aside = aside }
+
+// Close implements eval.WorkerReader.
+func (r topicReader) Close() {
+	if log, ok := r.log.(*aof.Reader); ok {
+		log.Close()
+	}
 }
 
 // Read is Reader's.
@@ -213,7 +219,8 @@ func (r topicReader) ReadSince(
 	p := r.rocket(s)
 	if p == nil {
 		nowMs, leadMs := r.clock.nowAndLead()
-		return r.log.ReadSince(s, offset, end, sinceMs, func(sec record.Section) bool {
+		q := tierRead{stream: s, at: offset, end: end, block: true, search: true, sinceMs: sinceMs}
+		return r.tiers.read(r.log, q, func(sec record.Section) bool {
 			return misdated(&sec, sinceMs, nowMs-leadMs, leadMs) || visit(sec)
 		})
 	}
@@ -278,7 +285,7 @@ func (r topicReader) readAcrossHoles(
 	s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool,
 ) (uint64, error) {
 	if !r.engine.MayHaveHoles(s) {
-		return r.log.Read(s, offset, end, block, visit)
+		return r.tiers.read(r.log, tierRead{stream: s, at: offset, end: end, block: block}, visit)
 	}
 	at, more := offset, true // the closures move these to the heap, which other reads must not pay for
 	skipTo := func(next uint64) {

@@ -46,7 +46,7 @@ func TestOnlyHolesOfCompactedTopicsAreReadAsGaps(t *testing.T) {
 		if err := e.ApplyReplay(b.Frame()); err != nil {
 			t.Fatal(err)
 		}
-		r, got := topicReader{engine: e, log: sparseLog{offsets: []uint64{2, 3, 6}, err: c.err}}, ""
+		r, got := newTopicReader(e, sparseLog{offsets: []uint64{2, 3, 6}, err: c.err}, nil, nil), ""
 		_, err := r.Read(record.Stream{Topic: 1}, 0, 9, true, func(sec record.Section) bool {
 			got += fmt.Sprintf("%d+%d ", sec.Base, sec.Count)
 			return true

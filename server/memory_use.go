@@ -80,6 +80,10 @@ var memoryKinds = []memoryKind{
 		bytes: func(s *Server) int64 { return s.store.tiers.MemoryBytes() }, local: true,
 	},
 	{
+		label: "tier_cache", noun: "evicted messages that are being read", advice: "let replays finish",
+		bytes: func(s *Server) int64 { return s.store.remote.MemoryBytes() }, local: true,
+	},
+	{
 		label: "batches", noun: "decompressed batches", advice: "have producers send smaller batches",
 		bytes: func(s *Server) int64 { return int64(s.store.log.Expanded().Bytes) }, local: true,
 	},

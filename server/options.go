@@ -173,8 +173,8 @@ func (s *Server) brokerOptions() broker.Options {
 	o := broker.Options{
 		Engine: st.engine, Loops: c.Loops, Logger: s.o.Logger, Clock: s.o.Clock, RetentionNs: int64(s.o.RetentionPause),
 		OpenLog: st.openLog, NewReader: st.newReader, LogErr: st.log.Err, Prepared: st.log.ReadyForWrites,
-		ReadCost: st.log.ReadCost,
-		Slow:     s.slow, NoInodes: st.log.OutOfInodes,
+		ReadCost: st.log.ReadCost, Remote: st.remote,
+		Slow: s.slow, NoInodes: st.log.OutOfInodes,
 		Shortage: st.shortage, ShortBatchBytes: aof.ShortBatchBytes, FrameBytesMax: frameBytesMax(c),
 		QueryWorkers: broker.QueryWorkersFor(cores), Background: background,
 		Window: st.window(), CommitTimeoutNs: int64(c.CommitTimeout), BusyPollNs: busyPollNs(s.o.root(), c, cores),

@@ -178,6 +178,7 @@ func (s *Server) Reload() { s.secrets.reload() }
 func (s *Server) Stop() {
 	timeout := s.o.Config.ShutdownTimeout
 	s.store.stopping.Store(true)
+	s.store.remote.Stop()
 	s.secrets.links.Drain()
 	if err := within(timeout, s.secrets.push.Drain); err != nil { // while this node can still commit
 		s.o.Logger.Warn("pushes were cut off at shutdown", "error", err)
@@ -205,6 +206,7 @@ func (s *Server) Abort() {
 	if !s.aborting.TryLock() {
 		return // the loops have ended, and Serve is closing the log
 	}
+	s.store.remote.Stop()
 	go func() { _ = within(0, s.listener.Shutdown) }() // its error says that connections were cut off
 	_ = s.listener.Drain(context.Background())
 	go func() {

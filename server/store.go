@@ -25,6 +25,7 @@ import (
 	"ayder/server/config"
 	"ayder/server/internal/maintenance"
 	"ayder/tier"
+	"ayder/tier/remote"
 )
 
 // store is the engine and its log, with the checkpoints that connect them. They are opened together, because the log's
@@ -38,6 +39,7 @@ type store struct {
 	checkpoints checkpoints
 	maintenance *maintenance.Maintainer
 	tiers       *tier.Service
+	remote      *remote.Reader
 	clockAlarm  clock.Alarm // of watchClock
 	incomplete  bool        // messages were missing at the start, and no placeholder stands for them
 	installed   uint64      // the index up to which this start has installed the leader's files, or 0
@@ -83,6 +85,7 @@ func openOnce(o *Options, slowLog *slow.Log) (*store, error) {
 		JobBytesMax: c.JobBytes(), IdemBytesMax: c.IdempotencyBytes,
 		SessionBytesMax: int64(cmp.Or(o.SessionBytes, c.Budget().Share(engine.SessionBytesDefault))),
 	})
+	st.remote = st.newTierReader()
 	var err error
 	if st.installed, err = prepareDir(o); err != nil {
 		return nil, err
@@ -315,6 +318,7 @@ func (st *store) startBackground(b *broker.Broker) {
 // close makes a last checkpoint and closes the log, after the loops have stopped.
 func (st *store) close() error {
 	st.end()
+	st.remote.Close()
 	st.maintenance.Stop()
 	st.tasks.Wait()
 	unsaved := st.flushArchive()

@@ -42,7 +42,7 @@ func newTransport() *http.Transport {
 		DialContext:         (&net.Dialer{Timeout: stallMax / 2}).DialContext,
 		TLSClientConfig:     &tls.Config{RootCAs: rootCAs()},
 		TLSHandshakeTimeout: stallMax / 2,
-		MaxIdleConnsPerHost: 16,
+		MaxIdleConnsPerHost: 64, // as many as the readers of tiered topics use at a time
 		IdleConnTimeout:     time.Minute,
 		DisableCompression:  true,
 	}

@@ -46,7 +46,7 @@ type Reader interface {
 
 // ReadProblem is what a client is told of a Reader's error.
 func ReadProblem(err error) error {
-	if errors.Is(err, problem.TierUnavailable) {
+	if errors.Is(err, problem.TierUnavailable) || errors.Is(err, problem.Damaged) {
 		return problem.From(err)
 	}
 	return problem.Damaged.With("%v", err)

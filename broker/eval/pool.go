@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"ayder/broker/problem"
 	"ayder/internal/budget"
@@ -15,11 +16,24 @@ import (
 // slotBytes is what a job counts for in a Semaphore: the least that it does not let pass.
 const slotBytes = budget.SmallBytes
 
+// returnWaitMax is how long a job waits for its turn after Worker.aside. Then it goes on without one, because the jobs
+// that have the turns may be waiting for something that it holds.
+const returnWaitMax = time.Second
+
+// WorkerReader is a Reader that may have to wait for the tier store.
+type WorkerReader interface {
+	Reader
+	// WaitWith gives it the function through which it must run such waits, on the goroutine that reads.
+	WaitWith(aside func(wait func()))
+	Close()
+}
+
 // PoolOptions size a Pool.
 type PoolOptions struct {
 	Parallel  int    // jobs that run at the same time
 	Started   int    // jobs that have begun; they take turns, so that a short one need not wait for a long one
 	Queued    int    // jobs that wait to begin
+	StandIns  int    // jobs that have begun beyond Started, because others have had to wait for the tier store
 	Prepare   func() // if set, each worker has a thread of its own and calls this on it first
 	NewReader func() Reader
 }
@@ -39,6 +53,7 @@ type Pool struct {
 	mu   sync.Mutex
 	idle []*Worker // one for each goroutine that has no job
 
+	standIns atomic.Int64
 	running  atomic.Int64
 	ended    atomic.Uint64
 	refused  atomic.Uint64 // the queue was full, or the turn did not come in time
@@ -48,10 +63,12 @@ type Pool struct {
 
 // Worker is what a job of a pool works with.
 type Worker struct {
-	pool    *Pool
-	readers [2]Reader // a join reads two streams at a time
-	pages   [2]scanPage
-	began   int64 // its turn
+	pool     *Pool
+	readers  [2]Reader // a join reads two streams at a time
+	pages    [2]scanPage
+	began    int64 // its turn
+	hasTurn  bool
+	replaced bool // by a stand-in, so its goroutine ends with the job
 }
 
 // Reader is the worker's own.
@@ -143,7 +160,7 @@ func (p *Pool) work() {
 		runtime.LockOSThread() // for good: the thread is fit for nothing else afterwards
 		o.Prepare()
 	}
-	p.putWorker(&Worker{pool: p, readers: [2]Reader{o.NewReader(), o.NewReader()}})
+	p.putWorker(p.newWorker())
 	for {
 		var job func(*Worker)
 		select {
@@ -159,8 +176,52 @@ func (p *Pool) work() {
 		p.running.Add(-1)
 		p.ended.Add(1)
 		w.endTurn()
+		if w.replaced {
+			w.close()
+			p.standIns.Add(-1)
+			return
+		}
 		p.putWorker(w)
 	}
+}
+
+func (p *Pool) newWorker() *Worker {
+	w := &Worker{pool: p}
+	for i := range w.readers {
+		w.readers[i] = p.options.NewReader()
+		if r, ok := w.readers[i].(WorkerReader); ok {
+			r.WaitWith(w.aside)
+		}
+	}
+	return w
+}
+
+func (w *Worker) close() {
+	for _, r := range w.readers {
+		if r, ok := r.(WorkerReader); ok {
+			r.Close()
+		}
+	}
+}
+
+// aside calls wait without the worker's turn. A new goroutine takes its place, so that no job queues behind it.
+func (w *Worker) aside(wait func()) {
+	p := w.pool
+	if !w.replaced {
+		if w.replaced = p.standIns.Add(1) <= int64(p.options.StandIns); w.replaced {
+			p.done.Go(p.work)
+		} else {
+			p.standIns.Add(-1)
+		}
+	}
+	w.endTurn()
+	wait()
+	select {
+	case p.turns <- struct{}{}:
+		w.hasTurn = true
+	case <-time.After(returnWaitMax):
+	}
+	w.began = netpoll.Now()
 }
 
 // takeWorker returns the one that was used last: its reader may still hold the section that a client goes on with.
@@ -180,12 +241,15 @@ func (p *Pool) putWorker(w *Worker) {
 
 func (w *Worker) beginTurn() {
 	w.pool.turns <- struct{}{}
-	w.began = netpoll.Now()
+	w.began, w.hasTurn = netpoll.Now(), true
 }
 
 func (w *Worker) endTurn() {
 	w.pool.workedNs.Add(uint64(netpoll.Now() - w.began))
-	<-w.pool.turns
+	if w.hasTurn {
+		w.hasTurn = false
+		<-w.pool.turns
+	}
 }
 
 // yield lets the other jobs run if this one's turn is over.

@@ -44,12 +44,26 @@ func Read(name string, file []byte, topic uint32, visit func(record.Section) err
 // Sections verifies and decodes a row group, whose bytes are data. A section ends where FrameMs changes. The bodies
 // share one new allocation of PlainBytes, and nothing aliases data. The error wraps ErrDamaged.
 func (f *Footer) Sections(group int, data []byte, topic uint32) ([]record.Section, error) {
+	return f.Decode(group, data, topic, Decoding{SectionBytes: groupBytesMax, Step: func() {}})
+}
+
+// Decoding is how Decode works.
+type Decoding struct {
+	SectionBytes int    // a section also ends once it has so many
+	Step         func() // is called between small pieces of work
+}
+
+// stepBytes of a large message count as a step.
+const stepBytes = 1 << 10
+
+// Decode is Sections for background work.
+func (f *Footer) Decode(group int, data []byte, topic uint32, how Decoding) ([]record.Section, error) {
 	if err := f.verify(group, data); err != nil {
 		return nil, err
 	}
 	d := takeDecoder()
 	defer d.release()
-	if err := d.decode(&f.Groups[group], data, topic); err != nil {
+	if err := d.decode(&f.Groups[group], data, topic, how); err != nil {
 		return nil, f.damagedGroup(group, err.Error())
 	}
 	return slices.Clone(d.sections), nil
@@ -110,7 +124,7 @@ func (d *decoder) release() {
 	decoders.Put(d)
 }
 
-func (d *decoder) decode(g *Group, data []byte, topic uint32) error {
+func (d *decoder) decode(g *Group, data []byte, topic uint32, how Decoding) error {
 	if err := d.split(data); err != nil {
 		return err
 	}
@@ -127,7 +141,11 @@ func (d *decoder) decode(g *Group, data []byte, topic uint32) error {
 			if !ok || m.Size() > g.PlainBytes-len(body) {
 				return errLayout
 			}
-			if n := len(d.sections); n == 0 || d.sections[n-1].FrameMs != frameMs {
+			for range 1 + m.Size()/stepBytes {
+				how.Step()
+			}
+			n := len(d.sections)
+			if n == 0 || d.sections[n-1].FrameMs != frameMs || len(d.sections[n-1].Body) >= how.SectionBytes {
 				d.sections = append(d.sections, record.Section{
 					Type: record.SectionRecords, Stream: stream, Base: offset, FrameMs: frameMs,
 				})

@@ -27,7 +27,7 @@ var arrows = map[string][]string{
 	// Puts a node together.
 	"server": {
 		"server/config", "server/internal/...", "api", "api/plain", "api/proxy", "api/routing", "kafka", "push", "link",
-		"link/edges", "tier",
+		"link/edges", "tier", "tier/remote",
 		"backup", "backup/archive", "broker", "broker/problem", "engine", "netpoll", "httpparse", "aof", "aof/repair",
 		"backup/objstore", "raftlog", "internal/...",
 	},
@@ -112,6 +112,8 @@ var arrows = map[string][]string{
 		"tier/parquetfile", "backup/objstore", "broker/...", "engine", "internal/budget", "internal/clock",
 		"internal/record", "internal/permission",
 	},
+	// Reads evicted messages from those files.
+	"tier/remote": {"tier/parquetfile", "backup/objstore", "broker/...", "engine", "internal/budget", "internal/record"},
 	// The files of a tiered topic; knows no store.
 	"tier/parquetfile": {"internal/record"},
 	// Knows the links of other servers that call this one.

@@ -1,0 +1,351 @@
+package remote
+
+import (
+	"container/list"
+	"context"
+	"maps"
+	"slices"
+	"sort"
+	"time"
+
+	"ayder/broker/problem"
+	"ayder/internal/record"
+	"ayder/tier/parquetfile"
+)
+
+const (
+	// An open row group is kept from other readers for a while after its last use. With more readers than room, they
+	// then take turns instead of throwing out each other's row groups. A read that waits is less patient than Prefetch,
+	// whose caller may have other partitions to go on with.
+	keptFromPrefetch = time.Second
+	keptFromRead     = 100 * time.Millisecond
+
+	// turnMax is how long the first in line waits before it takes the room of any row group that is not pinned.
+	turnMax  = time.Second
+	roomPoll = 20 * time.Millisecond
+
+	sweepPeriod = time.Second
+	runIdleMax  = 5 * time.Second
+	idleMax     = 30 * time.Second
+
+	// footersShare is the part of the cache for footers.
+	footersShare = 16
+
+	overheadBytes = 512 // of a row group or a footer
+	sectionBytes  = 80  // of a record.Section
+)
+
+var errNoRoom = problem.TierUnavailable.With("the memory for evicted messages is taken by other readers; try again")
+
+// cache holds row groups and footers. A row group has its room before it is requested.
+type cache struct {
+	limit, used int                    // bytes of row groups
+	groups      map[partition][]*group // by offset; they do not overlap
+
+	// The row groups that are in memory, the least recently used first.
+	spent list.List // were read to their end, or given up
+	open  list.List // are being read, or were asked for
+	ahead list.List // were fetched on a guess
+
+	lines       [2]chan struct{} // for reads and for Prefetch; the one whose token is in it is next to get room
+	roomWaiters int
+	freed       chan struct{} // closed when there may be more room; nil if nobody waits
+
+	files       map[string]*file // by path
+	footers     list.List        // of those that are in memory, the least recently used first
+	footerLimit int
+	footerBytes int
+
+	sweeper *time.Timer // nil while there is nothing to sweep
+}
+
+// group is a row group.
+type group struct {
+	partition
+	first, next uint64
+	newestMs    uint64
+	file        uint64 // its number
+	bytes       int
+
+	loaded   chan struct{}    // closed when sections or err is set
+	sections []record.Section // immutable
+	err      error
+
+	pins    int  // reads that visit it or wait for it
+	wanted  bool // a read has asked for it
+	dropped bool // it has left the cache, and counts until it is unpinned
+	run     *run // for which it was fetched ahead
+	usedAt  time.Time
+	in      *list.List
+	element *list.Element
+}
+
+// file is the end of one.
+type file struct {
+	path  string
+	topic uint32
+
+	loaded chan struct{} // closed when footer or err is set
+	footer *parquetfile.Footer
+	whole  []byte // if it is so small that the request for its footer has brought all of it
+	err    error
+
+	usedAt  time.Time
+	element *list.Element
+}
+
+func (f *file) bytes() int { return overheadBytes + f.footer.MemoryBytes() + cap(f.whole) }
+
+func (c *cache) init(bytes int) {
+	c.footerLimit = bytes / footersShare
+	c.limit = bytes - c.footerLimit
+	c.groups, c.files = map[partition][]*group{}, map[string]*file{}
+	c.lines = [2]chan struct{}{make(chan struct{}, 1), make(chan struct{}, 1)}
+}
+
+// from returns a partition's row groups that end behind an offset.
+func (c *cache) from(at position) []*group {
+	all := c.groups[at.partition]
+	return all[sort.Search(len(all), func(i int) bool { return all[i].next > at.offset }):]
+}
+
+// find returns the row group that has an offset, or nil. It may still be loading.
+func (c *cache) find(at position) *group {
+	if later := c.from(at); len(later) > 0 && later[0].first <= at.offset {
+		return later[0]
+	}
+	return nil
+}
+
+// add enters a row group that has its room. Those that it overlaps are from another encoding of its file.
+func (r *Reader) add(g *group) {
+	at := position{g.partition, g.first}
+	for later := r.from(at); len(later) > 0 && later[0].first < g.next; later = r.from(at) {
+		r.drop(later[0])
+	}
+	all := r.groups[g.partition]
+	r.groups[g.partition] = slices.Insert(all, len(all)-len(r.from(at)), g)
+	r.charge(g.bytes)
+	g.pins++ // for its load
+	r.sweepLater()
+}
+
+func (r *Reader) drop(g *group) {
+	if g.dropped {
+		return
+	}
+	g.dropped = true
+	g.moveTo(nil)
+	all := r.groups[g.partition]
+	i := len(all) - len(r.from(position{g.partition, g.first}))
+	if r.groups[g.partition] = slices.Delete(all, i, i+1); len(all) == 1 {
+		delete(r.groups, g.partition)
+	}
+	if g.pins == 0 {
+		r.charge(-g.bytes)
+	}
+}
+
+func (r *Reader) charge(bytes int) {
+	r.used += bytes
+	r.memoryBytes.Add(int64(bytes))
+}
+
+func (g *group) moveTo(to *list.List) {
+	switch {
+	case g.in == to && to != nil:
+		to.MoveToBack(g.element)
+		return
+	case g.in != nil:
+		g.in.Remove(g.element)
+	}
+	if g.in, g.element = to, nil; to != nil {
+		g.element = to.PushBack(g)
+	}
+}
+
+// unpin ends a read's use of a row group.
+func (r *Reader) unpin(g *group, spent bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if spent {
+		r.release(g, &r.spent)
+	} else {
+		r.release(g, &r.open)
+	}
+}
+
+func (r *Reader) release(g *group, to *list.List) {
+	g.pins--
+	g.usedAt = time.Now()
+	if g.dropped && g.pins == 0 {
+		r.charge(-g.bytes)
+	} else if !g.dropped && g.sections != nil {
+		g.moveTo(to)
+	}
+	if r.freed != nil && (g.dropped || to == &r.spent) {
+		close(r.freed)
+		r.freed = nil
+	}
+}
+
+// evict drops row groups of a list that have been unused for so long, until there is room. One that is larger than the
+// cache fits an empty one.
+func (r *Reader) evict(from *list.List, unused time.Duration, bytes int) (fits bool) {
+	for e := from.Front(); ; {
+		if r.used == 0 || r.used+bytes <= r.limit {
+			return true
+		}
+		if e == nil {
+			return false
+		}
+		g := e.Value.(*group)
+		if e = e.Next(); unused > 0 && time.Since(g.usedAt) < unused {
+			return false
+		}
+		if g.pins == 0 {
+			r.drop(g)
+		}
+	}
+}
+
+// roomAhead makes room for a guess, at no reader's cost.
+func (r *Reader) roomAhead(bytes int) bool { return r.roomWaiters == 0 && r.evict(&r.spent, 0, bytes) }
+
+// room makes room for a miss that has been first in line for some time.
+func (r *Reader) room(m *miss, bytes int, waited time.Duration) bool {
+	if r.evict(&r.spent, 0, bytes) || r.evict(&r.open, keptFromPrefetch, bytes) {
+		return true
+	}
+	if waited >= turnMax {
+		return r.evict(&r.ahead, 0, bytes) || r.evict(&r.open, 0, bytes)
+	}
+	return !m.prefetch && (r.evict(&r.ahead, 0, bytes) || r.evict(&r.open, keptFromRead, bytes))
+}
+
+// awaitRoom calls try under mu, in its turn, until it reports that it needs no more room.
+func (r *Reader) awaitRoom(ctx context.Context, m *miss, try func(waited time.Duration) bool) error {
+	line := r.lines[0]
+	if m.prefetch {
+		line = r.lines[1]
+	}
+	select {
+	case line <- struct{}{}:
+		defer func() { <-line }()
+	case <-ctx.Done():
+		return r.noRoom(m)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for began := time.Now(); !try(time.Since(began)); {
+		if ctx.Err() != nil {
+			return r.noRoom(m)
+		}
+		if r.freed == nil {
+			r.freed = make(chan struct{})
+		}
+		freed := r.freed
+		r.roomWaiters++
+		r.mu.Unlock()
+		select {
+		case <-freed:
+		case <-time.After(roomPoll):
+		}
+		r.mu.Lock()
+		r.roomWaiters--
+	}
+	return nil
+}
+
+func (r *Reader) noRoom(m *miss) error {
+	if r.lifetime.Err() != nil {
+		return errStopping
+	}
+	m.lackedRoom = true
+	return errNoRoom
+}
+
+// keepFile enters a file whose footer has come.
+func (r *Reader) keepFile(f *file) {
+	f.element, f.usedAt = r.footers.PushBack(f), time.Now()
+	r.footerBytes += f.bytes()
+	r.memoryBytes.Add(int64(f.bytes()))
+	for r.footerBytes > r.footerLimit {
+		r.dropFile(r.footers.Front().Value.(*file))
+	}
+	r.sweepLater()
+}
+
+func (r *Reader) dropFile(f *file) {
+	if r.files[f.path] == f {
+		delete(r.files, f.path)
+	}
+	if f.element != nil {
+		r.footers.Remove(f.element)
+		f.element = nil
+		r.footerBytes -= f.bytes()
+		r.memoryBytes.Add(-int64(f.bytes()))
+	}
+}
+
+func (r *Reader) sweepLater() {
+	if r.sweeper != nil {
+		return
+	}
+	r.sweeper = time.AfterFunc(sweepPeriod, func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.sweeper = nil
+		r.sweep(time.Now())
+		if r.lifetime.Err() == nil && len(r.groups)+len(r.files)+len(r.runs)+len(r.prefetches) > 0 {
+			r.sweepLater()
+		}
+	})
+}
+
+// sweep drops what is idle, and whatever holds a deleted message.
+func (r *Reader) sweep(now time.Time) {
+	for _, l := range []*list.List{&r.spent, &r.open, &r.ahead} {
+		for e := l.Front(); e != nil; {
+			g := e.Value.(*group)
+			e = e.Next()
+			switch idle := now.Sub(g.lastUse()); {
+			case idle >= idleMax || r.isDeleted(g.stream, g.first):
+				r.drop(g)
+			case idle >= runIdleMax && l != &r.spent:
+				g.moveTo(&r.spent)
+			}
+		}
+	}
+	for e := r.footers.Front(); e != nil; {
+		f := e.Value.(*file)
+		if e = e.Next(); now.Sub(f.usedAt) >= idleMax || r.holdsDeleted(f) {
+			r.dropFile(f)
+		}
+	}
+	maps.DeleteFunc(r.runs, func(_ position, u *run) bool { return now.Sub(u.usedAt) >= runIdleMax })
+	maps.DeleteFunc(r.prefetches, func(_ position, p *prefetch) bool {
+		return p.err != nil && now.Sub(p.failedAt) >= failedFor
+	})
+	for _, done := range r.crowded { // the failed ones may have been all that were in their way
+		go done()
+	}
+	r.crowded = nil
+}
+
+// lastUse is, for a guess, that of the run which may yet come to it.
+func (g *group) lastUse() time.Time {
+	if !g.wanted && g.run != nil && g.run.usedAt.After(g.usedAt) {
+		return g.run.usedAt
+	}
+	return g.usedAt
+}
+
+func (r *Reader) holdsDeleted(f *file) bool {
+	if f.whole == nil {
+		return r.engine.TopicByID(f.topic) == nil
+	}
+	return slices.ContainsFunc(f.footer.Groups, func(g parquetfile.Group) bool {
+		return r.isDeleted(record.Stream{Topic: f.topic, Partition: g.Partition}, g.First)
+	})
+}

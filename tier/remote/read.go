@@ -1,0 +1,181 @@
+package remote
+
+import (
+	"context"
+	"sort"
+	"time"
+
+	"ayder/broker"
+	"ayder/broker/problem"
+	"ayder/internal/record"
+)
+
+// failedFor is how long Prefetch repeats an error, so that its callers do not spin.
+const failedFor = time.Second
+
+var (
+	errLate  = problem.TierUnavailable.With("the tier store has not delivered the messages in time; try again")
+	errWaits = problem.TierUnavailable.With("too many reads are waiting for the tier store; try again")
+)
+
+// wanted returns the first run of offsets in [offset, end) that are neither deleted nor in a repair's gap.
+func (r *Reader) wanted(s record.Stream, offset, end uint64) (at position, next uint64, found bool) {
+	m := r.engine.Manifest(s.Topic)
+	needed, kept := r.engine.NeededFrom(s)
+	if m == nil || !kept {
+		return at, end, false
+	}
+	offset = r.engine.SkipGaps(s, max(offset, needed))
+	if gaps := r.engine.Gaps(s, offset); len(gaps) > 0 {
+		end = min(end, gaps[0].First)
+	}
+	return position{partition{m.Folder, s}, offset}, end, offset < end
+}
+
+// Read implements broker.Remote.
+func (r *Reader) Read(q broker.RemoteRead, visit func(record.Section) bool) error {
+	for offset, more := q.Offset, true; more; {
+		at, end, found := r.wanted(q.Stream, offset, q.End)
+		if !found {
+			return nil
+		}
+		g := r.pinCached(at)
+		if g == nil {
+			var err error
+			g, offset, err = r.wait(&miss{position: at, end: end, sinceMs: q.SinceMs}, q.Aside)
+			if err != nil && !r.isDeleted(q.Stream, at.offset) {
+				return err
+			}
+		}
+		if g != nil {
+			offset = min(g.next, end)
+			more = r.visit(g, at.offset, offset, q.SinceMs, visit)
+		}
+	}
+	return nil
+}
+
+func (r *Reader) pinCached(at position) *group {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	g := r.find(at)
+	if g == nil || g.sections == nil {
+		return nil
+	}
+	g.pins++
+	r.hits.Add(1)
+	return g
+}
+
+// wait is fetch for a reader.
+func (r *Reader) wait(m *miss, aside func(wait func())) (g *group, skipTo uint64, err error) {
+	r.misses.Add(1)
+	defer r.waiting.Add(-1)
+	if r.waiting.Add(1) > broker.RemoteWaitsMax {
+		return nil, m.offset, errWaits
+	}
+	aside(func() {
+		ctx, cancel := context.WithTimeoutCause(r.lifetime, r.waitMax, errLate)
+		defer cancel()
+		g, skipTo, err = r.fetch(ctx, m)
+	})
+	return g, max(skipTo, m.offset), err
+}
+
+// visit shows [offset, end) of a row group, and unpins it.
+func (r *Reader) visit(g *group, offset, end, sinceMs uint64, visit func(record.Section) bool) (more bool) {
+	r.enter(g, offset)
+	defer func() { r.unpin(g, more && end == g.next) }()
+	if g.newestMs < sinceMs {
+		return true
+	}
+	first := sort.Search(len(g.sections), func(i int) bool { return g.sections[i].Base > offset }) - 1
+	for _, sec := range g.sections[first:] {
+		if sec.Base >= end {
+			break
+		}
+		if !visit(broker.CutSection(sec, offset, end)) {
+			return false
+		}
+	}
+	return true
+}
+
+// FetchedEnd implements broker.Remote.
+func (r *Reader) FetchedEnd(s record.Stream, offset, end uint64) uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for {
+		at, _, found := r.wanted(s, offset, end)
+		if !found {
+			return end
+		}
+		g := r.find(at)
+		if g == nil || g.sections == nil {
+			return offset
+		}
+		offset = g.next
+	}
+}
+
+// prefetch is a fetch that no goroutine of the caller's waits for.
+type prefetch struct {
+	done     []func()
+	err      error
+	failedAt time.Time
+}
+
+// Prefetch implements broker.Remote.
+func (r *Reader) Prefetch(s record.Stream, offset uint64, done func()) (ready bool, err error) {
+	at, end, found := r.wanted(s, offset, r.engine.LocalFloor(s))
+	if !found {
+		return true, nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if g := r.find(at); g != nil && g.sections != nil {
+		return true, nil
+	}
+	p := r.prefetches[at]
+	if p != nil && p.err != nil && time.Since(p.failedAt) < failedFor {
+		return false, p.err
+	}
+	if err = r.store.failing(); r.lifetime.Err() != nil {
+		return false, errStopping
+	}
+	waiters := &r.crowded
+	switch {
+	case p != nil && p.err == nil:
+		waiters = &p.done
+	case p != nil || len(r.prefetches) < r.options.Memory.Share(prefetchesMax):
+		p = &prefetch{}
+		r.prefetches[at], waiters = p, &p.done
+		go r.prefetch(p, &miss{position: at, end: end, prefetch: true}) // also while the store fails, to have it probed
+	}
+	if err == nil && done != nil {
+		*waiters = append(*waiters, done)
+	}
+	return false, err
+}
+
+func (r *Reader) prefetch(p *prefetch, m *miss) {
+	ctx, cancel := context.WithTimeoutCause(r.lifetime, r.waitMax, errLate)
+	defer cancel()
+	g, _, err := r.fetch(ctx, m)
+	if g != nil {
+		r.unpin(g, false)
+	}
+	r.mu.Lock()
+	if err == nil || m.lackedRoom {
+		delete(r.prefetches, m.position)
+	} else {
+		p.err, p.failedAt = err, time.Now()
+		r.sweepLater()
+	}
+	waiters := append(p.done, r.crowded...)
+	p.done, r.crowded = nil, nil
+	r.mu.Unlock()
+	for _, done := range waiters {
+		done()
+	}
+}

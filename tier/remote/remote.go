@@ -1,0 +1,201 @@
+// Package remote reads the messages that a log has evicted from the files of the tier store, on any node.
+//
+// A read (read.go) looks for its row group in the cache (cache.go). On a miss it finds the file's entry in the manifest
+// (entries.go), and fetches the footer and then the row group (fetch.go). Readers share both. For one that keeps going,
+// later row groups are fetched ahead (ahead.go). While the store is failing, misses fail at once (store.go).
+//
+// The cache knows a row group by folder, partition and offsets. These name the same messages for as long as an engine
+// lives: a new topic gets a new folder, and a restore or a replaced log makes a new engine, with a new Reader.
+package remote
+
+import (
+	"context"
+	"log/slog"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ayder/backup/objstore"
+	"ayder/broker"
+	"ayder/broker/eval"
+	"ayder/broker/problem"
+	"ayder/engine"
+	"ayder/internal/budget"
+	"ayder/internal/record"
+)
+
+const (
+	// The size of the cache, on a large machine and at least. The least holds a few of a large machine's row groups.
+	cacheBytesMax = 512 << 20
+	cacheBytesMin = 16 << 20
+
+	// waitMax is how long a read waits for one row group.
+	waitMax = 5 * time.Second
+
+	// prefetchesMax is how many offsets Prefetch works on at a time, on a large machine.
+	prefetchesMax = 8192
+
+	decodersMax = 4
+	damagedMax  = 16 // files that Stats lists
+)
+
+// Options are what a Reader needs of its node.
+type Options struct {
+	Store      objstore.Store // nil: this node has none
+	Engine     *engine.Engine
+	NewReader  func() broker.Reader // of the log, for the manifests' entries
+	Memory     budget.Budget
+	Logger     *slog.Logger
+	Background func() // lowers the priority of the calling thread; may be nil
+}
+
+// Reader is a server's broker.Remote. It has no goroutine and no timer while its cache is empty.
+type Reader struct {
+	options  Options
+	engine   *engine.Engine
+	lifetime context.Context
+	end      context.CancelCauseFunc
+	waitMax  time.Duration
+
+	entries  entries
+	store    store
+	decoders *eval.Pool
+	closed   sync.Once
+
+	waiting, memoryBytes       atomic.Int64
+	hits, misses, damagedReads atomic.Uint64
+
+	mu sync.Mutex // guards the rest, and is never held for long
+	cache
+	runs       map[position]*run      // by the offset behind the row group that each is in
+	prefetches map[position]*prefetch // under way, or failed a moment ago
+	crowded    []func()               // to call when one of them ends
+	damaged    []DamagedFile
+}
+
+// partition names a stream in the store.
+type partition struct {
+	folder string
+	stream record.Stream
+}
+
+type position struct {
+	partition
+	offset uint64
+}
+
+var errStopping = problem.TierUnavailable.With("the server is stopping")
+
+// New makes no request.
+func New(o Options) *Reader {
+	r := &Reader{
+		options: o, engine: o.Engine, waitMax: waitMax,
+		runs: map[position]*run{}, prefetches: map[position]*prefetch{},
+	}
+	r.lifetime, r.end = context.WithCancelCause(context.Background())
+	r.entries = entries{engine: o.Engine, newReader: o.NewReader}
+	r.store = store{Store: o.Store, lifetime: r.lifetime, logger: o.Logger, waitMax: waitMax}
+	r.store.slots = make(chan struct{}, requestsMax)
+	r.cache.init(max(o.Memory.Share(cacheBytesMax), cacheBytesMin))
+	n := min(broker.QueryWorkersFor(runtime.GOMAXPROCS(0)), o.Memory.Share(2*decodersMax), decodersMax)
+	r.decoders = eval.NewPool(eval.PoolOptions{
+		Parallel: n, Started: n, Prepare: o.Background, NewReader: func() eval.Reader { return nil },
+	})
+	return r
+}
+
+// Stop ends all waits for the store, and refuses new ones. It does not block.
+func (r *Reader) Stop() { r.end(errStopping) }
+
+// Close is Stop, and waits until the log is no longer read. It does not wait for the store.
+func (r *Reader) Close() {
+	r.Stop()
+	r.closed.Do(r.decoders.Close)
+	r.entries.close()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.sweep(time.Now().Add(idleMax))
+}
+
+// Stats is what a Reader has done since the server's start.
+type Stats struct {
+	Requests, Bytes, Failures uint64 // of the store
+	Hits, Misses              uint64 // how often a read found a row group in memory, or had to wait for it
+	DamagedReads              uint64
+
+	CacheBytes int64
+	Waiting    int // reads
+
+	Failing   string // why misses fail at once; "" if they do not
+	LastError string // of the store, however long ago
+	Damaged   []DamagedFile
+}
+
+// DamagedFile is one that a read has found missing or damaged. It is forgotten when a read of it succeeds, or when its
+// messages are deleted.
+type DamagedFile struct {
+	Topic        uint32
+	Folder, Name string
+	Partition    uint32
+	First, Next  uint64 // the offsets that could not be read
+	Reason       string
+}
+
+// Stats does not block.
+func (r *Reader) Stats() Stats {
+	st := r.store.stats()
+	st.Hits, st.Misses, st.DamagedReads = r.hits.Load(), r.misses.Load(), r.damagedReads.Load()
+	st.CacheBytes, st.Waiting = r.MemoryBytes(), int(r.waiting.Load())
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.damaged = slices.DeleteFunc(r.damaged, func(d DamagedFile) bool {
+		return r.isDeleted(record.Stream{Topic: d.Topic, Partition: d.Partition}, d.Next-1)
+	})
+	st.Damaged = slices.Clone(r.damaged)
+	return st
+}
+
+// MemoryBytes is what the cache holds, or has reserved. It does not block.
+func (r *Reader) MemoryBytes() int64 { return r.memoryBytes.Load() }
+
+// noteDamage returns what the reader is told.
+func (r *Reader) noteDamage(p place, first, next uint64, cause error) error {
+	d := DamagedFile{
+		Topic: p.stream.Topic, Folder: p.folder, Name: p.name, Partition: p.stream.Partition,
+		First: first, Next: next, Reason: cause.Error(),
+	}
+	r.damagedReads.Add(1)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !slices.Contains(r.damaged, d) && len(r.damaged) < damagedMax {
+		r.damaged = append(r.damaged, d)
+		r.options.Logger.Error("evicted messages cannot be read", "file", p.path(), "partition", d.Partition,
+			"first_offset", first, "next_offset", next, "error", cause)
+	}
+	return problem.Damaged.With("offsets %d to %d of partition %d cannot be read from the tiered file %s: %v",
+		first, next-1, d.Partition, p.path(), cause)
+}
+
+// forgetDamage is called under mu, for a row group that was read well.
+func (r *Reader) forgetDamage(g *group) {
+	r.damaged = slices.DeleteFunc(r.damaged, func(d DamagedFile) bool {
+		return d.Folder == g.folder && d.Partition == g.stream.Partition && d.First < g.next && g.first < d.Next
+	})
+}
+
+func (r *Reader) isDeleted(s record.Stream, offset uint64) bool {
+	needed, kept := r.engine.NeededFrom(s)
+	return !kept || offset < needed
+}
+
+// await waits until done is closed.
+func await(ctx context.Context, done <-chan struct{}) error {
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
