@@ -202,9 +202,12 @@ func (c *Call) DeleteAllBefore(topic string, offset uint64) (messages, bytes uin
 }
 
 // markAt finds how many bytes lie below offset. A floor carries that number, so that all nodes free the same amount.
-// The partition knows it for some offsets; the messages from the nearest of those are read and counted.
+// The partition and its manifest know it for some offsets; the messages from the nearest of those are read and counted.
+//
+// Deleting must work without the tier store, since it is the way past a lost file. Evicted messages that cannot be read
+// count as retained until the floor passes the next mark, as they do after retention.
 func (c *Call) markAt(p *engine.Partition, offset uint64) (engine.Mark, error) {
-	from := engine.Mark{Offset: offset}
+	from, end := engine.Mark{Offset: offset}, engine.Mark{}
 	err := c.write(p.Stream(), func(l *Loop) (command, error) {
 		switch {
 		case l.engine.Partition(p.Stream()) == nil:
@@ -212,7 +215,7 @@ func (c *Call) markAt(p *engine.Partition, offset uint64) (engine.Mark, error) {
 		case offset > p.Next():
 			return command{}, outOfRange(p)
 		case !p.Rocket():
-			from = p.MarkBelow(offset)
+			from, end = p.MarkBelow(offset), p.End()
 		}
 		return command{}, nil
 	})
@@ -221,11 +224,21 @@ func (c *Call) markAt(p *engine.Partition, offset uint64) (engine.Mark, error) {
 		return at, err
 	}
 	err = c.Offload(func(r Reader) error {
+		if mark := c.broker.tierMarkBelow(r, p.Stream(), offset); mark.Offset > from.Offset {
+			from, at.Bytes = mark, min(max(mark.Bytes, from.Bytes), end.Bytes) // A repair may have changed the sizes.
+		}
+		if from.Offset == offset {
+			return nil
+		}
 		switch size, whole, err := measure(r, p.Stream(), from.Offset, offset); {
+		case err != nil && c.broker.IsEvicted(p.Stream(), from.Offset, offset):
+			c.broker.options.Logger.Warn("some deleted messages were not counted, so the freed bytes are too low",
+				"topic_id", p.Stream().Topic, "partition", p.Stream().Partition, "before_offset", offset, "err", err)
+			return nil
 		case err != nil:
-			return problem.Damaged.With("%v", err)
+			return ReadProblem(err)
 		case whole:
-			at.Bytes += size
+			at.Bytes = min(at.Bytes+size, end.Bytes)
 			return nil
 		case p.Floor() > from.Offset || p.DeletedAt() != 0:
 			return errPartitionChanged
