@@ -2,7 +2,6 @@ package api
 
 import (
 	"ayder/broker"
-	"ayder/broker/problem"
 	"ayder/internal/jsonscan"
 	"ayder/internal/record"
 )
@@ -164,7 +163,7 @@ func (a *ack) Done(o broker.Outcome, at int64, err error) {
 		a.large = nil
 		l.broker.OffloadAnyway(broker.ShortRead, func(r broker.Reader) (err error) {
 			if a.body, err = render(r); err != nil {
-				return problem.Damaged.With("%v", err)
+				return broker.ReadProblem(err)
 			}
 			return nil
 		}, func(err error) { a.Done(o, at, err) })

@@ -225,10 +225,17 @@ func (pg *partitionRead) target() *page.Page { return pg.Page }
 
 // read leaves it to a read that may block to tell that a message is missing.
 func (pg *partitionRead) read(r broker.Reader, block bool) error {
-	for l := pg.memory.conn.loop; ; {
+	l := pg.memory.conn.loop
+	if b := l.server.broker; block && b.IsEvicted(pg.Stream, pg.First, pg.End) {
+		r = b.WaitingOnlyIf(r, func() bool { return pg.Count == 0 })
+	}
+	for {
 		pg.Reset(pg.Out)
 		err := pg.Read(r, block)
 		pg.EndMessages()
+		if err == broker.ErrFetching { // The page ends with what it has.
+			return nil
+		}
 		if err != nil || pg.memory.need > 0 || !pg.Missing() {
 			return err
 		}

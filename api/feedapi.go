@@ -107,6 +107,10 @@ func feedEvents(l *loop, x *exchange) (reply, error) {
 	case pg.First > pg.End && !x.Follower: // which may just be behind
 		return reply{}, &problem.Absent{Err: l.feedCursorGone(p, toFloor(problem.ReasonRestored)), Shard: l.index}
 	case a.has(pStream):
+		// A feed's stream cannot say why it ends, so the request that follows must.
+		if _, err := l.server.broker.Prefetch(pg.Stream, pg.First, nil); err != nil {
+			return reply{}, broker.ReadProblem(err)
+		}
 		return l.follow(x, pg, nil), nil
 	default:
 		return l.answerPage(x, pg)

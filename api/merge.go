@@ -9,7 +9,6 @@ import (
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/internal/budget"
 )
 
 // merge is the state that a request for several partitions of a topic keeps across reruns. It runs on its connection's
@@ -232,7 +231,7 @@ func (m *merge) answer(l *loop, x *exchange, pg *page.Page) (reply, error) {
 	if !some && l.longPolls.mayWait(x) {
 		return l.longPolls.begin(x, cursor{stream: broker.Catalogue}), nil
 	}
-	r := &topicRead{Merge: page.Merge{Page: *pg}, buffers: l.server.broker.Buffers(), of: m}
+	r := &topicRead{Merge: page.Merge{Page: *pg, Broker: l.server.broker}, of: m}
 	r.Parts = make([]page.Part, 0, len(m.positions))
 	for _, p := range m.positions {
 		r.Parts = append(r.Parts, page.Part{Stream: p.stream, First: p.first, End: p.end})
@@ -268,13 +267,14 @@ func (m *merge) pass(l *loop, next func(i int) uint64) {
 // topicRead is the pageRead of several partitions of a topic.
 type topicRead struct {
 	page.Merge
-	buffers *budget.Buffers
-	of      *merge // nil in a stream
+	of *merge // nil in a stream
 }
 
 func (mp *topicRead) target() *page.Page { return &mp.Page }
 
-func (mp *topicRead) read(r broker.Reader, block bool) error { return mp.Read(mp.buffers, r, block) }
+func (mp *topicRead) read(r broker.Reader, block bool) error {
+	return mp.Read(mp.Broker.Buffers(), r, block)
+}
 
 func (mp *topicRead) whyMissing(b *broker.Broker) error {
 	if mp.Lost == nil {

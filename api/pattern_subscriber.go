@@ -31,6 +31,7 @@ type patternSubscriber struct {
 	lastTopic  uint32 // the newest that it has compared with the pattern
 	catalogue  broker.Subscription
 	due        []*tailedPartition // that may have messages, in the order of their turns
+	evicted    evictedTurns
 
 	idTimer broker.Timer
 	idBegun bool   // the next id is on its way
@@ -193,9 +194,14 @@ func (sub *patternSubscriber) place(at *tailedPartition, t *engine.Topic) {
 }
 
 func (sub *patternSubscriber) markDue(at *tailedPartition) {
-	if !at.isDue {
-		at.isDue, sub.due = true, append(sub.due, at)
+	switch {
+	case at.isDue:
+	case sub.isEvicted(at):
+		sub.queueEvicted(at)
+	default:
+		sub.due = append(sub.due, at)
 	}
+	at.isDue = true
 }
 
 // more implements streamSource.
@@ -205,17 +211,13 @@ func (sub *patternSubscriber) more(l *loop, s *eventStream) {
 		sub.noteMove()
 	}
 	for s.ready() {
-		switch {
-		case sub.nextID != nil && sub.owing == 0:
+		if sub.nextID != nil && sub.owing == 0 {
 			sub.sendID()
-		case len(sub.due) == 0:
+		} else if at := sub.takeDue(); at != nil {
+			sub.serve(at)
+		} else {
 			sub.caughtUp()
 			return
-		default:
-			at := sub.due[0]
-			sub.due[0], sub.due = nil, sub.due[1:]
-			at.isDue = false
-			sub.serve(at)
 		}
 	}
 }
@@ -256,19 +258,22 @@ func (sub *patternSubscriber) search(at *tailedPartition) {
 	b := sub.loop.server.broker
 	var found uint64
 	var unused []byte
-	find := func(r broker.Reader, _ bool) error {
-		found = b.SearchFork(r, at.Partition, *sub.after)
-		return nil
+	find := func(r broker.Reader, _ bool) (err error) {
+		found, err = b.SearchFork(r, at.Partition, *sub.after)
+		return err
 	}
 	sub.stream.conn.memory.beginChunk()
 	sub.stream.offload(renderJob{&unused, 0, broker.ShortRead, find}, func(err error) {
 		b.Buffers().Put(unused)
+		if err != nil {
+			sub.stream.fail(err)
+			return
+		}
 		at.searches = false
 		if found > at.Floor() {
 			at.next = found
 		}
 		sub.markDue(at)
-		sub.failOn(err)
 	})
 }
 

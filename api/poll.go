@@ -48,6 +48,7 @@ type position struct {
 	next      uint64
 	count     int32            // of its messages in a poll's page
 	added     bool             // to the member's series, and the member has not been told yet
+	held      bool             // a poll's page has left out messages that are in the tier store
 	inSeries  *seriesPartition // nil without a series
 	floor     uint64           // as of first
 	history   broker.History   // that covers end

@@ -81,6 +81,9 @@ func (pp *pollPage) read(r broker.Reader, block bool) error {
 		l.counters.PagesShared.Add(1)
 		return nil
 	}
+	if block && pp.hasEvicted() {
+		return pp.readWithEvicted(r)
+	}
 	err := pp.readPartitions(r, block)
 	if l != nil && err == nil {
 		l.lastPoll.keep(pp)
@@ -95,14 +98,14 @@ func (pp *pollPage) readPartitions(r broker.Reader, block bool) error {
 	defer pg.EndMessages()
 	pg.WholeLimit, pg.WholeBytes = pp.limit, pp.bytes
 	for _, p := range pp.list {
-		if p.first < p.end {
+		if p.first < p.end && !p.held {
 			left++
 		}
 	}
 	for i := range pp.list {
 		p := &pp.list[i]
 		p.next, p.count = p.first, 0
-		if p.first >= p.end || pg.Count >= pp.limit {
+		if p.first >= p.end || p.held || pg.Count >= pp.limit {
 			continue
 		}
 		pg.Stream = p.stream
@@ -115,7 +118,7 @@ func (pp *pollPage) readPartitions(r broker.Reader, block bool) error {
 		before := pg.Count
 		err := pg.Read(r, block)
 		pg.Bytes = pp.bytes // After ErrCold too, because the worker sizes its buffer by it.
-		if err != nil {
+		if p.held = err == broker.ErrFetching; err != nil && !p.held {
 			return err
 		}
 		p.next, p.count = pg.Next, int32(pg.Count-before)
@@ -127,7 +130,7 @@ func (pp *pollPage) readPartitions(r broker.Reader, block bool) error {
 }
 
 // stuck reports that the page is empty although p has messages. So damage does not hold up other partitions.
-func (pp *pollPage) stuck(p position) bool { return pp.page.Count == 0 && p.next < p.end }
+func (pp *pollPage) stuck(p position) bool { return pp.page.Count == 0 && p.next < p.end && !p.held }
 
 // whyMissing returns only damage, at which the member would poll in vain for ever. Its next poll reports a deletion.
 func (pp *pollPage) whyMissing(b *broker.Broker) error {

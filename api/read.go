@@ -17,6 +17,8 @@ type pageRead interface {
 	read(r broker.Reader, block bool) error
 	// cost estimates read (read_cost.go).
 	cost(b *broker.Broker) broker.ReadCost
+	// mayWaitForStore reports whether read may have to wait for the tier store (read_cost.go).
+	mayWaitForStore(b *broker.Broker) bool
 	// whyMissing explains a message that a read with block has not found. It returns nil if there is none.
 	whyMissing(b *broker.Broker) error
 	// pass makes the next run of x begin behind what an empty page has left out. It returns false if the page is
@@ -75,7 +77,7 @@ func (l *loop) finishRead(x *exchange, r pageRead) (reply, error) {
 
 func (l *loop) finishOffLoop(x detachedRequest, r pageRead) error {
 	pg, memory := r.target(), &x.conn.memory
-	return memory.offload(l, renderJob{&pg.Out, pg.Bytes, r.cost(l.server.broker), r.read}, func(err error) {
+	return memory.offload(l, renderJobOf(r, l.server.broker), func(err error) {
 		if err = memory.check(pg.Count, err); err == nil {
 			err = r.whyMissing(l.server.broker)
 		}

@@ -127,7 +127,7 @@ func (sr *streamRead) offload(r pageRead, warm bool, done func(error)) {
 	pg, memory := r.target(), sr.stream.conn.memory.beginChunk()
 	pg.Limiter, pg.Bytes = memory, min(max(sr.behind, pg.Bytes), wire.PageBytes)
 	memory.chunkBytes, memory.offLoop = pg.Bytes+streamChunkBytes, warm
-	sr.stream.offload(renderJob{&pg.Out, pg.Bytes, r.cost(sr.stream.conn.loop.server.broker), r.read}, done)
+	sr.stream.offload(renderJobOf(r, sr.stream.conn.loop.server.broker), done)
 }
 
 // sendLarge sends the one message of pg as a chunk that all streams of that style share. Then it calls sent.
@@ -141,7 +141,7 @@ func (sr *streamRead) sendLarge(pg *page.Page, style string, fail func(error), s
 		return err
 	}, func(p *sharedChunk) {
 		if p.err != nil {
-			fail(problem.Damaged.With("%v", p.err))
+			fail(broker.ReadProblem(p.err))
 		} else if len(p.text) > 0 {
 			sent(p.payload)
 		}

@@ -150,8 +150,8 @@ func (sub *topicSubscriber) takeDue(l *loop, t *engine.Topic) (parts []page.Part
 // render makes a chunk and sends it: at once if it is in memory and the client keeps up, or else off the loop.
 func (sub *topicSubscriber) render(l *loop, parts []page.Part) {
 	s, warm := sub.stream, sub.behind >= streamBehindMin
-	mp := &topicRead{buffers: l.server.broker.Buffers()}
-	mp.Merge = page.Merge{Parts: parts, From: sub.cursor, Page: page.Page{
+	mp := new(topicRead)
+	mp.Merge = page.Merge{Parts: parts, From: sub.cursor, Broker: l.server.broker, Page: page.Page{
 		Source: sub.Source, Since: sub.since, Limit: sub.limit(consumeLimitMax), Bytes: streamChunkBytes,
 		Limiter: s.conn.memory.beginChunk(), Out: l.body,
 	}}

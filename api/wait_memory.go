@@ -118,7 +118,7 @@ func (r *responseMemory) check(count int, err error) error {
 	case r.offLoop || errors.Is(err, broker.ErrCold):
 		return broker.ErrCold
 	case err != nil:
-		return problem.Damaged.With("%v", err)
+		return broker.ReadProblem(err)
 	case count == 0 && r.need > 0:
 		return errNoMemory
 	}
@@ -128,7 +128,7 @@ func (r *responseMemory) check(count int, err error) error {
 // renderJob makes the text of a response or a chunk, on any goroutine.
 type renderJob struct {
 	out  *[]byte
-	size int // that it may well have
+	size int // that it may well have; 0: it begins without a buffer
 	cost broker.ReadCost
 	// read begins the text again, in *out. Without block it may fail with broker.ErrCold.
 	read func(r broker.Reader, block bool) error
@@ -143,7 +143,9 @@ func (r *responseMemory) offload(l *loop, text renderJob, done func(error)) erro
 	size := max(min(text.size, max(r.last, wire.PageBytes)), r.need) + memoryStepBytes
 	r.begin(nil).chunkBytes = chunk
 	job := func(reader broker.Reader) error {
-		*text.out = buffers.Get(size)
+		if *text.out = nil; text.size > 0 {
+			*text.out = buffers.Get(size)
+		}
 		r.pacer = &broker.Pacer{EveryNs: renderPaceNs}
 		err := text.read(reader, block)
 		*text.out = buffers.Fit(*text.out)

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"slices"
 	"sort"
 	"sync"
@@ -126,6 +127,7 @@ func (b *Broker) Judge(r *Request, p *engine.Partition, offset uint64, h History
 
 // ForkOffset returns where p ended at a fork, as far as its messages still show: never above the truth, unless the
 // floor is. Any goroutine of the leader may call it. It returns a *Wait for as long as a search must read the disk.
+// That ends with the error of SearchFork, if there is one, and the next call searches again.
 func (b *Broker) ForkOffset(p *engine.Partition, at Fork) (uint64, error) {
 	next, t := p.Next(), b.Engine().TopicByID(p.Stream().Topic)
 	switch {
@@ -137,7 +139,7 @@ func (b *Broker) ForkOffset(p *engine.Partition, at Fork) (uint64, error) {
 	s := b.forks.searchOf(t, at)
 	switch ends, n := s.ends.Load(), int(p.Stream().Partition); {
 	case ends == nil:
-		return 0, &Wait{read: func(r Reader) { s.once.Do(func() { s.run(b, r, t, at) }) }}
+		return 0, &Wait{read: func(done func(error)) { s.await(b, t, at, done) }}
 	case n < len(*ends):
 		return (*ends)[n], nil
 	}
@@ -163,8 +165,10 @@ type forkInTopic struct {
 
 // forkSearch finds where each partition of a topic ended at a fork.
 type forkSearch struct {
-	once sync.Once
 	ends atomic.Pointer[[]uint64]
+
+	mu      sync.Mutex
+	waiting []func(error) // for the job that runs; they hold no worker meanwhile
 }
 
 func (f *forkSearches) searchOf(t *engine.Topic, at Fork) *forkSearch {
@@ -183,27 +187,60 @@ func (f *forkSearches) searchOf(t *engine.Topic, at Fork) *forkSearch {
 	return f.byTopic[key]
 }
 
-func (s *forkSearch) run(b *Broker, r Reader, t *engine.Topic, at Fork) {
-	var ends []uint64
-	for _, p := range Partitions(t) {
-		ends = append(ends, b.SearchFork(r, p, at))
+// await calls done on a worker when the search has ended. It begins one unless one is running.
+func (s *forkSearch) await(b *Broker, t *engine.Topic, at Fork, done func(error)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.waiting = append(s.waiting, done); len(s.waiting) > 1 {
+		return
 	}
-	s.ends.Store(&ends)
+	b.readers.AddAnyway(func(w *eval.Worker) {
+		err := s.run(b, w.Reader(), t, at)
+		s.mu.Lock()
+		waiting := s.waiting
+		s.waiting = nil
+		s.mu.Unlock()
+		for _, done := range waiting {
+			done(err)
+		}
+	})
 }
 
-// SearchFork is the search of ForkOffset, for one partition. It blocks.
-func (b *Broker) SearchFork(r Reader, p *engine.Partition, at Fork) uint64 {
+func (s *forkSearch) run(b *Broker, r Reader, t *engine.Topic, at Fork) error {
+	if s.ends.Load() != nil {
+		return nil
+	}
+	var ends []uint64
+	for _, p := range Partitions(t) {
+		end, err := b.SearchFork(r, p, at)
+		if err != nil {
+			return err
+		}
+		ends = append(ends, end)
+	}
+	s.ends.Store(&ends)
+	return nil
+}
+
+// SearchFork is the search of ForkOffset, for one partition. It blocks. It fails if it needs evicted messages and
+// cannot read them: their store or file may come back, so they are no reason to send a reader back.
+func (b *Broker) SearchFork(r Reader, p *engine.Partition, at Fork) (uint64, error) {
 	held := p.Stats()
 	end := held.Next
-	// A fork is mostly near the end, where messages are in memory. An error only makes the reader go back further.
+	// A fork is mostly near the end, where messages are in memory. Damage there only makes the reader go back further.
 	for back := uint64(1); p.ChangedAt() > at.Index; back *= 16 {
 		from := held.Next - min(back, held.Next-held.Floor)
-		end, _ = StoredRange{b, r, p.Stream(), from, held.Next}.OffsetForTime(at.TimeMs + 1)
+		var err error
+		end, err = StoredRange{b, r, p.Stream(), from, held.Next}.OffsetForTime(at.TimeMs + 1)
+		gone := errors.Is(err, problem.OffsetGone) || errors.Is(err, problem.UnknownTopic)
+		if err != nil && !gone && b.IsEvicted(p.Stream(), end, held.Next) {
+			return 0, ReadProblem(err)
+		}
 		if end > from || from == held.Floor {
 			break
 		}
 	}
-	return end
+	return end, nil
 }
 
 // StoredRange searches a range of offsets by the times of their frames, like Kafka's LogAppendTime. It blocks.
@@ -238,6 +275,12 @@ func (s StoredRange) FirstMessageFrom(offset uint64) (found, frameMs uint64, err
 // OffsetForTime returns the offset from which on all messages were stored at a time or later. Beside an error, the
 // offset may be too low.
 func (s StoredRange) OffsetForTime(ms uint64) (offset uint64, err error) {
+	if local := s.Broker.Engine().LocalFloor(s.Stream); s.Earliest < local && local < s.Next {
+		// An answer among the local messages needs no tier store.
+		if found, frameMs, err := s.FirstMessageFrom(local); err == nil && found < s.Next && frameMs < ms {
+			s.Earliest = local
+		}
+	}
 	n := sort.Search(int(s.Next-s.Earliest), func(i int) bool {
 		if err != nil {
 			return true

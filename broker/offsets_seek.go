@@ -1,7 +1,8 @@
 package broker
 
 import (
-	"ayder/broker/problem"
+	"slices"
+
 	"ayder/engine"
 	"ayder/internal/record"
 )
@@ -10,14 +11,21 @@ import (
 // none.
 func (c *Call) OffsetsAt(partitions []*engine.Partition, timeMs uint64) (map[*engine.Partition]uint64, error) {
 	offsets := map[*engine.Partition]uint64{}
-	return offsets, c.Offload(func(r Reader) (err error) {
+	seek := func(r Reader) (err error) {
 		for _, p := range partitions {
 			if offsets[p], err = SeekTime(r, p.Stream(), p.Floor(), p.Next(), timeMs); err != nil {
-				return problem.Damaged.With("%v", err)
+				return ReadProblem(err)
 			}
 		}
 		return nil
-	})
+	}
+	evicted := func(p *engine.Partition) bool { return p.Floor() < p.FirstLocal() }
+	if !slices.ContainsFunc(partitions, evicted) {
+		return offsets, c.Offload(seek)
+	}
+	var err error
+	c.YieldTurn(func() { err = c.Offload(seek) }) // Other calls of its lane must not wait for the tier store.
+	return offsets, err
 }
 
 // resetTargets returns the offset that a reset requests in each partition. It may be out of range.

@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"time"
 
-	"ayder/broker/eval"
 	"ayder/broker/problem"
 	"ayder/internal/record"
 )
@@ -28,7 +27,8 @@ type Wait struct {
 	batch *record.Batch // the commit of this batch
 	loop  *Loop         // the commit of all that this loop has in flight
 	queue *Queue        // the messages that this group is reading; with batch, the commit of the request's own verdict
-	read  func(Reader)  // this job, which may wait for the disk
+
+	read func(done func(error)) // this job, which it begins, and which may wait for the disk
 }
 
 // Error implements error.
@@ -143,11 +143,7 @@ func (q *waits) await(w *Wait, k ParkedTask) {
 	case w.batch != nil:
 		q.awaitBatch(w.batch, k.resumeOn(home))
 	case w.read != nil:
-		then := k.resumeOn(home)
-		l.broker.readers.AddAnyway(func(worker *eval.Worker) {
-			w.read(worker.Reader())
-			then(nil)
-		})
+		w.read(k.resumeOn(home))
 	case w.loop != nil:
 		then := k.resumeOn(home)
 		w.loop.net.Post(func() { w.loop.waits.awaitBatch(w.loop.LastBatch(), then) })

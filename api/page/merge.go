@@ -18,12 +18,18 @@ import (
 //
 // It reads twice: first times and sizes, to choose the messages, then the chosen messages. So it needs memory for one
 // page, not for one message per partition.
+//
+// It waits for the tier store to learn a partition's first time, but later ends the page instead. Evicted partitions
+// that do not fit into the cache together are not all merged: they take turns (Broker.HeldBack).
 type Merge struct {
 	Page  Page // the style, the limits and the result; its offsets are not used
 	Parts []Part
 	From  TopicCursor // of all partitions before the page, for the ids of Events
 	Lost  *Part       // one that lacks a message that should be there
 	Unfit *Part       // the one for whose message Page.Limiter had no memory
+
+	Broker *broker.Broker // knows what is evicted; may be nil
+	chose  bool           // a message for the page
 }
 
 // Part is one partition of a Merge.
@@ -36,6 +42,7 @@ type Part struct {
 	entries []entry // of its messages from Next on
 	scanned uint64  // the offset after them
 	chosen  int     // how many of them are for the page
+	held    bool    // it sits this page out
 }
 
 // entry stands for a message.
@@ -65,9 +72,14 @@ func (m *Merge) Read(buffers *budget.Buffers, r broker.Reader, block bool) (err 
 		}
 		p.entries = nil
 		p.Found, p.scanned = p.Next, p.Next
-		p.chosen = 0
+		p.chosen, p.held = 0, false
 	}
-	order, size, err := m.choose(r, block)
+	m.chose = false
+	scanner := r
+	if block && m.Broker != nil {
+		scanner = m.prepareEvicted(m.Broker, r)
+	}
+	order, size, err := m.choose(scanner, block)
 	m.advance()
 	texts := buffers.Get(size)
 	for i := 0; i < len(m.Parts) && err == nil; i++ {
@@ -80,6 +92,24 @@ func (m *Merge) Read(buffers *budget.Buffers, r broker.Reader, block bool) (err 
 		return broker.ErrCold
 	}
 	return err
+}
+
+// prepareEvicted decides which evicted parts the page reads, begins to fetch them side by side, and returns the reader
+// for choose.
+func (m *Merge) prepareEvicted(b *broker.Broker, r broker.Reader) broker.Reader {
+	if !slices.ContainsFunc(m.Parts, func(p Part) bool { return b.IsEvicted(p.Stream, p.Next, p.End) }) {
+		return r
+	}
+	held := b.HeldBack(len(m.Parts), func(i int) (record.Stream, uint64, uint64) {
+		return m.Parts[i].Stream, m.Parts[i].Next, m.Parts[i].End
+	})
+	for i := range m.Parts {
+		p := &m.Parts[i]
+		if p.held = held[i]; !p.held && p.Next < p.End {
+			_, _ = b.Prefetch(p.Stream, p.Next, nil) // The scan gets the error.
+		}
+	}
+	return b.WaitingOnlyIf(r, func() bool { return !m.chose })
 }
 
 func (m *Merge) unread() (messages uint64) {
@@ -104,7 +134,7 @@ func (m *Merge) advance() {
 func (m *Merge) choose(r broker.Reader, block bool) (order []*Part, text int, err error) {
 	var queue []*Part // those that have more, the oldest last
 	enqueue := func(p *Part) {
-		if p.chosen == len(p.entries) {
+		if p.chosen == len(p.entries) && !p.held {
 			err = m.scan(p, r, block)
 		}
 		if p.chosen < len(p.entries) {
@@ -127,7 +157,7 @@ func (m *Merge) choose(r broker.Reader, block bool) (order []*Part, text int, er
 				m.Unfit = p
 				break
 			}
-			count++
+			count, m.chose = count+1, true
 			size = size + e.size + idBytes
 			text = with
 		}
@@ -138,6 +168,9 @@ func (m *Merge) choose(r broker.Reader, block bool) (order []*Part, text int, er
 			break
 		}
 		enqueue(p)
+	}
+	if err == broker.ErrFetching { // The oldest message may be one that is not at hand, so the page ends before it.
+		err = nil
 	}
 	return order, text, err
 }
@@ -241,7 +274,7 @@ func (m *Merge) visit(
 	p *Part, next uint64, r broker.Reader, block bool, f func(uint64, *record.Record) bool,
 ) (uint64, error) {
 	next, missing, err := Visit(r, p.Stream, next, p.End, block, &m.Page.message, f)
-	if missing {
+	if missing && err == nil {
 		m.Lost = p
 	}
 	return next, err

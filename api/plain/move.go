@@ -151,6 +151,10 @@ func (r *Request) whatStays(t *engine.Topic, queues []*broker.QueueStatus) (all 
 		say("tiering stays with the old topic, and its files go after that is deleted: tier the new one, " +
 			"which uploads all messages again")
 	}
+	if r.Engine.Manifest(t.ID()).HasEvicted() {
+		say("messages that are only in the tier store are copied too: the new topic needs disk space for all of them " +
+			"until it evicts them")
+	}
 	pipelines, err := r.Pipelines()
 	if err != nil {
 		return nil, err
