@@ -41,6 +41,8 @@ type Service struct {
 	lifetime context.Context
 	Drain    func() // ends all waiting, so that the node can stop
 
+	known knownSums
+
 	mu    sync.Mutex
 	links map[string]*link
 }

@@ -57,7 +57,7 @@ func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, er
 	ctx, cancel := l.service.after(ctx, wait)
 	defer cancel()
 	q.Bytes = min(q.Bytes, l.service.pageBytesMax())
-	s := &scan{Query: q, call: l.call, topic: t, epochs: all, page: pg}
+	s := &scan{Query: q, call: l.call, topic: t, epochs: all, page: pg, known: &l.service.known}
 	s.checkAll = wait == 0 || slices.ContainsFunc(q.Positions, all.divergesFromPosition)
 	s.at, s.branch = slices.Clone(q.Positions), len(all)
 	for {
@@ -150,6 +150,13 @@ type scan struct {
 	checkAll   bool
 	sumDiffers bool // the message before the position that is being read has another sum
 	scanned    int  // bytes
+
+	// For a topic that has evicted messages (source_evicted.go).
+	known     *knownSums
+	heldBack  []bool        // by partition
+	impatient broker.Reader // for messages; a search for a fork waits
+	checking  bool          // the message before a position has yet to be read
+	leftOut   bool          // the page lacks messages that are not fetched
 }
 
 // cost estimates fill, which begins one message early in each partition that it reads.
@@ -166,6 +173,18 @@ func (s *scan) cost() (cost broker.ReadCost) {
 
 func (s *scan) fill(r broker.Reader) (err error) {
 	s.compressor = compressors.Get().(*compressor)
+	if s.impatient = r; s.call.Engine.Manifest(s.topic.ID()).HasEvicted() {
+		err = s.fillWithEvicted(r)
+	} else {
+		err = s.readPartitions(r)
+	}
+	s.flush()
+	compressors.Put(s.compressor)
+	s.compressor = nil
+	return err
+}
+
+func (s *scan) readPartitions(r broker.Reader) (err error) {
 	for i := uint32(0); i < s.topic.Partitions() && err == nil; i++ {
 		part := Part{Partition: (s.First%s.topic.Partitions() + i) % s.topic.Partitions()}
 		switch at, end := s.at[part.Partition], s.page.Ranges[part.Partition].Next; {
@@ -178,9 +197,6 @@ func (s *scan) fill(r broker.Reader) (err error) {
 			s.page.Parts = append(s.page.Parts, part)
 		}
 	}
-	s.flush()
-	compressors.Put(s.compressor)
-	s.compressor = nil
 	return err
 }
 
@@ -240,14 +256,21 @@ func (s *scan) read(r broker.Reader, part *Part) error {
 	began := at.Next
 	offset := at.Next
 	going := true
-	if at.Sum != 0 && offset > held.Earliest {
+	end := held.Next
+	if s.heldBack != nil && s.heldBack[part.Partition] {
+		end, s.leftOut = offset, true
+	}
+	if s.checking = at.Sum != 0 && offset > held.Earliest && !s.isKnown(p.Stream(), *at); s.checking {
 		offset--
+	}
+	if offset >= end {
+		return nil
 	}
 	lineageEnd := offset // the lineage has the messages below this
 	var m record.Record
-	_, err := r.Read(p.Stream(), offset, held.Next, true, func(sec record.Section) bool {
+	_, err := s.impatient.Read(p.Stream(), offset, end, true, func(sec record.Section) bool {
 		if eval.IsGap(&sec) {
-			if offset = min(sec.Base, held.Next); offset > at.Next {
+			if offset = min(sec.Base, end); offset > at.Next {
 				at.Next, at.Sum = offset, 0
 			}
 			lineageEnd = max(lineageEnd, began) // a gap has no time, so it counts as part of the frame that follows
@@ -257,9 +280,10 @@ func (s *scan) read(r broker.Reader, part *Part) error {
 			return false
 		}
 		it, before := sec.Records(), at.Next
-		for it.Skip(int(offset - sec.Base)); going && offset < held.Next && it.Read(&m); offset++ {
+		for it.Skip(int(offset - sec.Base)); going && offset < end && it.Read(&m); offset++ {
 			going = s.take(part, offset, &m)
 		}
+		s.checking = false
 		if at.Next > before {
 			at.Sum = checksumOf(s.last)
 		}
@@ -279,8 +303,14 @@ func (s *scan) read(r broker.Reader, part *Part) error {
 	for _, g := range s.call.Engine.Gaps(p.Stream(), began) { // unlike compaction, a repair loses what it takes out
 		at.Lost += min(g.Next, at.Next) - min(max(g.First, began), at.Next)
 	}
+	if at.Sum != 0 && !s.checking && s.isTiered() {
+		s.known.move(p.Stream(), began, *at)
+	}
 	switch {
-	case err != nil || !going || offset >= held.Next:
+	case err == broker.ErrFetching:
+		s.leftOut = true
+		return nil
+	case err != nil || !going || offset >= end:
 		return err
 	case offset < p.Floor(): // the next page counts what retention has just deleted
 		s.page.More = true
