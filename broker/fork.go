@@ -275,12 +275,7 @@ func (s StoredRange) FirstMessageFrom(offset uint64) (found, frameMs uint64, err
 // OffsetForTime returns the offset from which on all messages were stored at a time or later. Beside an error, the
 // offset may be too low.
 func (s StoredRange) OffsetForTime(ms uint64) (offset uint64, err error) {
-	if local := s.Broker.Engine().LocalFloor(s.Stream); s.Earliest < local && local < s.Next {
-		// An answer among the local messages needs no tier store.
-		if found, frameMs, err := s.FirstMessageFrom(local); err == nil && found < s.Next && frameMs < ms {
-			s.Earliest = local
-		}
-	}
+	s.Earliest = s.skipEvictedBefore(ms)
 	n := sort.Search(int(s.Next-s.Earliest), func(i int) bool {
 		if err != nil {
 			return true
@@ -290,4 +285,17 @@ func (s StoredRange) OffsetForTime(ms uint64) (offset uint64, err error) {
 		return err != nil || found == s.Next || frameMs >= ms
 	})
 	return s.Earliest + uint64(n), err
+}
+
+// skipEvictedBefore returns the local floor if its message was stored before a time, and else Earliest. So an answer
+// among the local messages needs no tier store.
+func (s StoredRange) skipEvictedBefore(ms uint64) uint64 {
+	if s.Broker == nil || !s.Broker.IsEvicted(s.Stream, s.Earliest, s.Next) {
+		return s.Earliest
+	}
+	local := s.Broker.Engine().LocalFloor(s.Stream)
+	if found, frameMs, err := s.FirstMessageFrom(local); err == nil && found < s.Next && frameMs < ms {
+		return local
+	}
+	return s.Earliest
 }
