@@ -1,6 +1,8 @@
 package api
 
 import (
+	"slices"
+
 	"ayder/broker"
 	"ayder/internal/record"
 )
@@ -24,15 +26,19 @@ func (pp *pollPage) hasEvicted() bool {
 // that page is empty does it wait for the tier store, and report its failure.
 func (pp *pollPage) readWithEvicted(r broker.Reader) error {
 	b, waits := pp.broker(), false
-	held := b.HeldBack(len(pp.list), pp.unread)
-	r = b.WaitingOnlyIf(r, func() bool { return waits && pp.page.Count == 0 })
-	for {
-		for i := range pp.list {
-			pp.list[i].held = held[i]
+	for i := range pp.list { // The cache shares itself among them, and the page is divided among those that are ready.
+		ready := true
+		if s, first, end := pp.unread(i); first < end {
+			ready, _ = b.Prefetch(s, first, nil)
 		}
-		if err := pp.readPartitions(r, true); err != nil || waits || pp.page.Count > 0 || pp.memory.need > 0 {
-			return err
-		}
-		waits = true
+		pp.list[i].held = !ready
 	}
+	r = b.WaitingOnlyIf(r, func() bool { return waits && pp.page.Count == 0 })
+	err := pp.readPartitions(r, true)
+	i := slices.IndexFunc(pp.list, func(p position) bool { return p.held })
+	if err != nil || i < 0 || pp.page.Count > 0 || pp.memory.need > 0 {
+		return err
+	}
+	waits, pp.list[i].held = true, false
+	return pp.readPartitions(r, true)
 }

@@ -21,7 +21,8 @@ func renderJobOf(r pageRead, b *broker.Broker) renderJob {
 
 // mayWaitAt reports whether pg may wait for the tier store before it has a message of [first, end).
 func mayWaitAt(b *broker.Broker, pg *page.Page, s record.Stream, first, end uint64) bool {
-	return b.IsEvicted(s, first, end)
+	scans := pg.Since != 0 || pg.Filter != nil
+	return b.IsEvicted(s, first, end) && (scans || b.FetchedEnd(s, first, end) == first)
 }
 
 func (pg *partitionRead) mayWaitForStore(b *broker.Broker) bool {
