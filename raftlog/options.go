@@ -74,6 +74,9 @@ type Options struct {
 	UnusedGroups func() []string
 	// IssuerKeys is this node's answer to AskIssuerKeys. Any goroutine calls it. Nil: it gives none.
 	IssuerKeys func() []byte
+
+	// ReadTierFile is this node's answer to MajorityReadsTierFile. It may block for a few seconds. Nil: it declines.
+	ReadTierFile func(path string) error
 	// Cleared is this node's answer to ClearedElsewhere. Any goroutine calls it. Nil: it gives none.
 	Cleared func([]StreamOffset)
 	// HolesFrom is the index that created the oldest topic which is or was compacted, or else math.MaxUint64. Any

@@ -35,8 +35,8 @@ func (n *Node) newWiring() *wiring {
 		Offer:      n.heartbeatOffer, OnOffer: n.space.onOffer,
 		KeyBytes: o.KeyBytes, OnPeerKeyBytes: n.keyBudget.onPeer,
 		LeaderKeyBytes: n.keyBudget.smallest.Load, OnLeaderKeyBytes: n.keyBudget.smallest.Store,
-		Bulk: n.withIssuerKeys(
-			n.withUnusedGroups(n.withLeaderTasks(n.withCleared(n.refilling.withExcerpts(n.outgoing.serveFile))))),
+		Bulk: n.withIssuerKeys(n.withTierFiles(
+			n.withUnusedGroups(n.withLeaderTasks(n.withCleared(n.refilling.withExcerpts(n.outgoing.serveFile)))))),
 		Relayed: n.serveRelay,
 		Entry:   n.contiguousEntry, IsApplied: func(index uint64) bool { return n.Applied() >= index },
 		HasEntry:        func(index, term uint64) bool { return o.Recovery.end == logEnd{index, term} },

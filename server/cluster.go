@@ -69,7 +69,7 @@ func (cl *cluster) start(st *store, b *broker.Broker, backend string) error {
 		OnKeyBytes:    func(bytes uint64) { st.engine.LimitIdempotencyKeyBytes(int64(bytes)) },
 		CheckpointAt:  st.Checkpoint,
 		RunLeaderTask: st.maintenance.LeaderTasks(b), Cleared: st.maintenance.Cleared,
-		OfferFailed: st.maintenance.OfferFailed, IssuerKeys: cl.issuerKeys,
+		OfferFailed: st.maintenance.OfferFailed, IssuerKeys: cl.issuerKeys, ReadTierFile: st.readTierFile,
 		ExtraTimeout: cl.o.RaftExtraTimeout, ClockSkew: cl.o.ClockSkew,
 	})
 	return err

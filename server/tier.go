@@ -1,8 +1,10 @@
 package server
 
 import (
+	"context"
 	"fmt"
 
+	"ayder/aof"
 	"ayder/backup/objstore"
 	"ayder/tier"
 )
@@ -26,9 +28,19 @@ func (st *store) newTiers() *tier.Service {
 		Store: objstore.WithFS(o.TierStore, st.backupFiles), URL: c.Tier.To, KeepDeleted: c.Tier.KeepDeleted,
 		FileBytes: o.TierFileBytes, Memory: c.Budget(),
 		TookOver: o.finishingRestore, // a server whose claim of the backup fails never serves
-		Clock:    o.Clock, Logger: o.Logger, Background: background,
+		DiskFull: func() bool { return st.shortage() != aof.NoShortage }, AskMembers: st.askMembersToRead,
+		Clock: o.Clock, Logger: o.Logger, Background: background,
 	})
 }
+
+func (st *store) askMembersToRead(ctx context.Context, path string) error {
+	if st.cluster == nil {
+		return nil
+	}
+	return st.cluster.MajorityReadsTierFile(ctx, path)
+}
+
+func (st *store) readTierFile(path string) error { return st.tiers.CanRead(st.lifetime, path) }
 
 // Tiers is for tests that look at tiering without HTTP.
 func (s *Server) Tiers() *tier.Service { return s.store.tiers }

@@ -17,6 +17,7 @@ type backlog []waiting
 type waiting struct {
 	from, end engine.Mark
 	storedMs  uint64 // the time of the first one's frame; 0 if it cannot be read
+	retained  uint64 // the bytes of the whole partition
 }
 
 func (w waiting) empty() bool { return w.from.Offset >= w.end.Offset }
@@ -28,6 +29,24 @@ func (w waiting) bytes() uint64 { return w.end.Bytes - min(w.from.Bytes, w.end.B
 func (b backlog) bytes() (n uint64) {
 	for _, w := range b {
 		n += w.bytes()
+	}
+	return n
+}
+
+func (b backlog) retainedBytes() (n uint64) {
+	for _, w := range b {
+		n += w.retained
+	}
+	return n
+}
+
+// localBytes are those of the retained messages that are not evicted. The manifest may be nil.
+func (b backlog) localBytes(m *engine.Manifest) (n uint64) {
+	if m == nil {
+		return b.retainedBytes()
+	}
+	for i, w := range b {
+		n += min(w.retained, w.end.Bytes-min(at(m.Local, i).Bytes, w.end.Bytes))
 	}
 	return n
 }
@@ -59,7 +78,8 @@ func (b backlog) measure(c *broker.Call, t *engine.Topic, m *engine.Manifest) (b
 	var changed []*engine.Partition
 	for i := range int(t.Partitions()) {
 		p, w := t.Partition(uint32(i)), at(b, i)
-		if w.from.Offset != firstWaiting(c.Engine, m, p) || w.end.Offset != p.Next() || w.undated() {
+		moved := w.from.Offset != firstWaiting(c.Engine, m, p) || w.end.Offset != p.Next() || w.retained != p.Bytes()
+		if moved || w.undated() {
 			changed = append(changed, p)
 		}
 	}
@@ -70,7 +90,7 @@ func (b backlog) measure(c *broker.Call, t *engine.Topic, m *engine.Manifest) (b
 	copy(now, b)
 	err := c.Visit(changed, func(p *engine.Partition) {
 		i := int(p.Stream().Partition)
-		w := waiting{from: uploadedEnd(m, i).Mark, end: p.End()}
+		w := waiting{from: uploadedEnd(m, i).Mark, end: p.End(), retained: p.Bytes()}
 		if p.Floor() > w.from.Offset {
 			w.from = floorMark(p)
 		}

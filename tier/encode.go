@@ -38,13 +38,9 @@ func (r *runner) newEncoder(m *engine.Manifest, name string, bytes uint64) *enco
 }
 
 // add copies a partition's messages from offset up to end, and returns where it has stopped, and their highest
-// timestamp. It stops early if the file takes no more, or if the messages are deleted meanwhile.
+// timestamp. It stops early if the file takes no more, or if the messages are no longer needed.
 func (e *encoder) add(partition int, offset, end uint64) (next, newestMs uint64, err error) {
 	s := streamOf(e.topic, partition)
-	p := e.engine.Partition(s)
-	if p == nil {
-		return offset, 0, nil
-	}
 	var writeErr error
 	next, err = e.chunk.scan(e.call, s, offset, end, func(offset, frameMs uint64, m *record.Record) (bool, error) {
 		if e.takes != nil && !e.takes(frameMs) {
@@ -60,7 +56,7 @@ func (e *encoder) add(partition int, offset, end uint64) (next, newestMs uint64,
 		e.stats.workingBytes.Store(int64(e.writer.Size() + groupCopies*e.groupBytes + cap(e.chunk.bodies)))
 		return true, writeErr
 	})
-	if err != nil && (writeErr != nil || !isDeleted(p, next)) {
+	if err != nil && (writeErr != nil || isNeeded(e.engine, e.topic, partition, next)) {
 		return next, newestMs, fmt.Errorf("partition %d: %w", partition, err)
 	}
 	return next, newestMs, nil
@@ -116,15 +112,10 @@ func (r *runner) encodeNext(m *engine.Manifest, p plan) (*engine.TierFile, []byt
 func (r *runner) encodeAgain(m *engine.Manifest, f *engine.TierFile) (data []byte, messages uint64, err error) {
 	e := r.newEncoder(m, f.Name, f.Bytes)
 	for i, part := range f.Parts {
-		for offset := r.firstNeeded(m.Topic, i, part.First, part.End.Offset); offset < part.End.Offset; {
-			if offset, _, err = e.add(i, offset, part.End.Offset); err != nil {
+		for offset, end := part.First, part.End.Offset; offset < end; {
+			if offset, _, err = e.add(i, firstNeeded(r.engine, m.Topic, i, offset, end), end); err != nil {
 				return nil, 0, err
 			}
-			floor, kept := r.engine.FloorOf(streamOf(m.Topic, i))
-			if !kept {
-				break
-			}
-			offset = max(offset, floor)
 		}
 	}
 	data, err = e.writer.Close()

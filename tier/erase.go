@@ -2,6 +2,7 @@ package tier
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -21,6 +22,7 @@ const (
 type erasure struct {
 	floors floors // not only as far as they are uploaded, so that they can be compared with any node's
 	number uint64 // of term.erasures
+	left   string // why some deleted messages stay
 }
 
 // Unerased is a topic whose files may still hold deleted messages.
@@ -112,8 +114,10 @@ func (s *Service) erasureObstacle(b Log, g erasureGoal) string {
 		return ""
 	case known.failure != "":
 		return known.failure
-	case known.folder.elsewhere:
-		return reasonElsewhere
+	case known.folder.paused != "":
+		return known.folder.paused
+	case known.erasures == known.erasureTried && known.unerasable != "":
+		return known.unerasable
 	case known.erasures == known.erasureTried && !known.folder.holdsOnlyKnown():
 		return "its folder has files that the server does not know: delete them with ayder topic tier TOPIC --prune"
 	}
@@ -145,10 +149,15 @@ func (r *runner) beginErasure(t *topic, m *engine.Manifest) error {
 	}
 	t.listed = false
 	if err := r.prepareFolder(t, m); err != nil {
-		if err == errElsewhere { // or each turn would list again
+		if err == errPaused { // or each turn would list again
 			e.end(t)
 		}
 		return err
+	}
+	if t.known().folder.vanished && !t.deleting && !t.accepted {
+		e.left = reasonVanished
+		e.end(t)
+		return nil
 	}
 	rm, err := r.newRemoval(m, neededFloors(r.engine, m).uploaded(m))
 	if err == nil {
@@ -157,17 +166,24 @@ func (r *runner) beginErasure(t *topic, m *engine.Manifest) error {
 	return err
 }
 
-func (e *erasure) end(t *topic) { t.learn(func(f *facts) { f.erasures = e.number }) }
+func (e *erasure) end(t *topic) {
+	t.learn(func(f *facts) { f.erasures, f.unerasable = e.number, e.left })
+}
 
-// rewrite replaces a file by one that has only the messages that are still needed.
-func (r *runner) rewrite(t *topic, m *engine.Manifest, f *engine.TierFile) error {
-	data, _, err := r.encodeAgain(m, f)
-	if err != nil {
-		return err
+// rewrite replaces a file by one that has only the messages that are still needed. It leaves a lost one as it is.
+func (r *runner) rewrite(t *topic, m *engine.Manifest, f *engine.TierFile, e *erasure) error {
+	found, err := r.dropDeleted(m, f)
+	if (found.problem != "" || isOpaque(err)) && !r.isOnlyCopy(m, f) {
+		found, err = r.uploadAgain(m, f, false)
 	}
-	if err := r.put(m, f.Name, data, false); err != nil {
+	switch {
+	case err != nil:
 		return err
+	case found.problem != "":
+		e.left = fmt.Sprintf("%s is %s, and is the only copy of other messages: put it back, or delete those too",
+			pathOf(m, f.Name), found.problem)
+		return r.noteFile(t, m, f.Number, found.problem)
 	}
-	t.trust(f, uint64(len(data)))
+	t.trust(f, found.bytes)
 	return nil
 }

@@ -15,43 +15,47 @@ import (
 
 const (
 	// listEvery is the time between two listings of a folder. Its periods count from 1970, so no restart puts one off.
-	listEvery = 24 * time.Hour
+	listEvery     = 24 * time.Hour
+	listLostEvery = time.Hour
 
 	namesShown   = 10   // of missing and of unknown files, in a status and in the log
 	unknownMax   = 1000 // names that a listing keeps, for pruning
 	expectedSize = 32   // bytes of an expected
 )
 
-// errElsewhere stops all writes to a folder in which none of the topic's files is.
-var errElsewhere = errors.New(reasonElsewhere)
+// errPaused stops all writes to a folder for the reason in its survey.
+var errPaused = errors.New("the topic is paused")
 
 // survey is how a folder differs from its manifest.
 type survey struct {
-	missing      []uint64      // the numbers of files that are needed, and absent or unsound
-	missingShown []MissingFile // the first of them
+	missing      []fault       // that the log can replace, by number
+	lost         []fault       // that it cannot, by number
+	shown        []MissingFile // the first of them
 	unknown      []string      // the first names, in order, of files that look like ours and have no entry
 	unknownFiles uint64
 	orphans      uint64 // files whose entries a repair has lost, and that alone hold some offsets
-	elsewhere    bool   // files are needed and none is there, so this is probably another store
+	paused       string // why the folder is left alone until it is resumed
+	otherStore   bool   // files are the only copy and none of them is there; no resume changes that
 	vanished     bool   // none is needed and none is there, although their deletion is not logged
 }
 
 func (s survey) holdsOnlyKnown() bool { return s.unknownFiles == 0 && s.orphans == 0 }
 
-func (r *runner) today() uint64 { return r.broker.StampMs() / uint64(listEvery.Milliseconds()) }
-
-// listIfDue makes the daily listing, and the one after a resume.
+// listIfDue makes the daily listing, and the one after a resume. A folder with evicted messages is also listed at the
+// start of a term, so that a lost file stays reported, and more often while there is one, to see it come back.
 func (r *runner) listIfDue(t *topic, m *engine.Manifest) error {
-	resumed := t.known().resumed
-	if m.Next == 0 && !resumed {
+	known, every := t.known(), listEvery
+	if m.Next == 0 && !known.resumed {
 		return nil
 	}
-	today := r.today()
-	r.wakeIn(max(milliseconds((today+1)*uint64(listEvery.Milliseconds()))-milliseconds(r.broker.StampMs()), watchEvery))
-	if !resumed && today <= max(t.listedDay, r.beganDay) {
-		return nil
+	if len(known.folder.lost) > 0 {
+		every = listLostEvery
 	}
-	return r.list(t, m)
+	due := r.period(every) > max(t.listedAt, r.beganAt)/uint64(every.Milliseconds())
+	if due || known.resumed || (t.listedAt == 0 && m.First < m.Evicted) {
+		return r.list(t, m)
+	}
+	return nil
 }
 
 // prepareFolder must succeed before each change of a folder. It lists it, once in a term.
@@ -64,17 +68,20 @@ func (r *runner) prepareFolder(t *topic, m *engine.Manifest) error {
 			return err
 		}
 	}
-	if t.known().folder.elsewhere {
-		return errElsewhere
+	if t.known().folder.paused != "" {
+		return errPaused
 	}
 	return nil
 }
 
 // list compares a folder with its manifest, and reports what differs.
 func (r *runner) list(t *topic, m *engine.Manifest) error {
-	was, today := t.known(), r.today()
+	was, now := t.known(), r.broker.StampMs()
+	t.accepted = t.accepted || was.resumed
 	l := &listing{runner: r, topic: t, manifest: m, seed: maphash.MakeSeed()}
-	steps := []func() error{l.expect, l.compare, l.confirm, l.findMissing, l.judgeOrphans, l.removeLeftovers}
+	steps := []func() error{
+		l.expect, l.compare, l.confirm, l.findFaults, l.findSecondWriter, l.judgeOrphans, l.removeLeftovers,
+	}
 	for _, step := range steps {
 		if err := step(); err != nil {
 			return err
@@ -82,8 +89,13 @@ func (r *runner) list(t *topic, m *engine.Manifest) error {
 	}
 	slices.Sort(l.survey.unknown)
 	found := l.survey
-	found.elsewhere = found.elsewhere && !was.resumed
-	t.listed, t.listedDay = true, today
+	if was.resumed {
+		found.paused = ""
+	}
+	if len(found.lost) > 0 {
+		r.period(listLostEvery)
+	}
+	t.listed, t.listedAt = true, now
 	t.learn(func(f *facts) { f.folder, f.resumed = found, f.resumed && !was.resumed })
 	r.logSurvey(m, found)
 	return nil
@@ -91,11 +103,14 @@ func (r *runner) list(t *topic, m *engine.Manifest) error {
 
 func (r *runner) logSurvey(m *engine.Manifest, s survey) {
 	logger := r.options.Logger.With("topic", m.Name, "folder", m.Folder)
-	if s.elsewhere {
-		logger.Error("tiering is paused: "+reasonElsewhere, "files", len(s.missing))
+	if len(s.lost) > 0 {
+		r.logLost(m, s)
+	}
+	if s.paused != "" {
+		logger.Error("tiering is paused: "+s.paused, "files", len(s.missing)+len(s.lost))
 	} else if len(s.missing) > 0 {
 		logger.Warn("files are missing from the tier store, or damaged; they are uploaded again",
-			"files", len(s.missing), "first", s.missingShown)
+			"files", len(s.missing), "first", s.shown[min(len(s.lost), len(s.shown)):])
 	}
 	if s.vanished {
 		logger.Warn("the files of deleted messages are not in the tier store; " +
@@ -121,6 +136,7 @@ type listing struct {
 	expected  []expected // by number
 	orphans   []string   // files with the numbers of entries that a repair has lost
 	leftovers []string   // incomplete writes of the manifest's own files
+	ahead     string     // a file with a number that this log has not reached
 }
 
 // expected is what a listing needs of an entry. It is small, because there may be hundreds of thousands.
@@ -130,20 +146,26 @@ type expected struct {
 	bytes    uint64
 	gone     bool // the file was deleted
 	needed   bool
+	onlyCopy bool
 	found    bool
+	archived bool
 	doubtful bool // its size does not show that it is the right file
 }
 
 func (l *listing) expect() error {
 	m := l.manifest
-	needed := neededFloors(l.engine, m)
+	needed, lost := neededFloors(l.engine, m), l.topic.known().folder.lost
 	_, err := entries{l.call, m}.each(m.First, m.Next, func(f *engine.TierFile) (bool, error) {
 		e := expected{number: f.Number, name: maphash.String(l.seed, f.Name), bytes: f.Bytes}
-		e.gone, e.needed = floors(m.Gone).cover(f), !needed.cover(f)
+		e.needed, e.onlyCopy = !needed.cover(f), isOnlyCopy(m, needed, f)
+		e.gone = !e.needed && floors(m.Gone).cover(f) // a repair may have lost the floor
 		if bytes, ok := l.topic.verified[f.Number]; ok {
 			e.bytes = bytes
 		} else {
 			e.doubtful = floors(m.Erased).cut(f, nil)
+		}
+		if _, wasLost := findFault(lost, f.Number); wasLost {
+			e.doubtful = true
 		}
 		l.expected = append(l.expected, e)
 		l.stats.workingBytes.Store(int64(cap(l.expected)) * expectedSize)
@@ -181,9 +203,13 @@ func (l *listing) see(o objstore.Object) {
 		l.leftovers = append(l.leftovers, o.Name)
 	case named && !e.gone:
 		e.found, e.doubtful = true, e.doubtful || (o.Size >= 0 && uint64(o.Size) != e.bytes)
+		e.archived = o.Archived
 	case !hasEntry && m.First <= number && number < m.Next && o.Name == file:
 		l.orphans = append(l.orphans, file)
 	default:
+		if number >= m.Next && o.Name == file {
+			l.ahead = max(l.ahead, file)
+		}
 		l.addUnknown(o.Name)
 	}
 }
@@ -213,16 +239,20 @@ func (l *listing) judgeOrphans() error {
 
 // isSuperfluous reports whether the files that have entries hold all that is needed of another one.
 func (l *listing) isSuperfluous(name string) (bool, error) {
-	footer, _, err := l.readFooter(l.manifest, name)
+	m := l.manifest
+	file, err := l.files().open(pathOf(m, name))
 	if err != nil {
 		if damaged := errors.Is(err, parquetfile.ErrDamaged); damaged || isOpaque(err) {
-			return damaged, nil
+			return damaged && (!m.HasEvicted() || l.engine.TopicByID(m.Topic) == nil), nil
 		}
 		return false, err
 	}
-	for _, g := range footer.Groups {
+	for _, g := range file.Groups {
 		i := int(g.Partition)
-		offset := l.firstNeeded(l.manifest.Topic, i, g.First, g.Next)
+		offset := firstNeeded(l.engine, m.Topic, i, g.First, g.Next)
+		if messagesIn(l.engine, streamOf(m.Topic, i), offset, g.Next) < g.Next-offset {
+			return false, nil // a later upload of these offsets lacks what the repair has taken out of the log
+		}
 		for offset < g.Next {
 			f, err := entries{l.call, l.manifest}.find(i, offset)
 			if f == nil {
@@ -244,42 +274,69 @@ func (l *listing) confirm() error {
 	return err
 }
 
-// findMissing also reads the doubtful files. One may be cut off, or rewritten by an erasure that a restore has undone,
+// findFaults also reads the doubtful files. One may be cut off, or rewritten by an erasure that a restore has undone,
 // or a late request may have brought back what was erased.
-func (l *listing) findMissing() error {
-	m, s := l.manifest, &l.survey
-	anyFound := false
+func (l *listing) findFaults() error {
+	s := &l.survey
 	for _, e := range l.expected {
-		anyFound = anyFound || (e.needed && e.found)
-		if !e.needed || (e.found && !e.doubtful) {
-			continue
-		}
-		number := e.number
-		if !e.found && len(s.missing) >= namesShown {
-			s.missing = append(s.missing, number)
-			continue
-		}
-		f, err := entries{l.call, m}.firstIn(number, number+1)
-		if err != nil {
+		found, err := l.judge(e)
+		switch {
+		case err != nil:
 			return err
-		}
-		if e.found {
-			switch found, err := l.inspect(m, f); {
-			case err != nil:
-				return err
-			case found.sound:
-				l.topic.trust(f, found.bytes)
-				continue
-			}
-		}
-		if s.missing = append(s.missing, number); len(s.missing) <= namesShown {
-			s.missingShown = append(s.missingShown, describeMissing(f))
+		case found.problem != "" && e.onlyCopy:
+			s.lost = append(s.lost, fault{e.number, found.problem})
+		case found.problem != "" || found.unerased:
+			s.missing = append(s.missing, fault{e.number, cmp.Or(found.problem, FileDamaged)})
 		}
 	}
-	s.elsewhere = len(s.missing) > 0 && !anyFound
-	empty := !slices.ContainsFunc(l.expected, func(e expected) bool { return e.found })
-	s.vanished = empty && !s.elsewhere && m.Files > 0
-	return nil
+	anyFound := func(is func(expected) bool) bool {
+		return slices.ContainsFunc(l.expected, func(e expected) bool { return e.found && is(e) })
+	}
+	if len(s.missing)+len(s.lost) > 0 && !anyFound(func(e expected) bool { return e.needed }) {
+		s.paused = reasonElsewhere
+	}
+	s.otherStore = len(s.lost) > 0 && !anyFound(func(e expected) bool { return e.onlyCopy })
+	s.vanished = !anyFound(func(expected) bool { return true }) && s.paused == "" && l.manifest.Files > 0
+	return l.describeFaults(l.manifest, s)
+}
+
+func (l *listing) judge(e expected) (stored, error) {
+	switch {
+	case !e.needed:
+		return stored{}, nil
+	case !e.found:
+		return stored{problem: FileMissing}, nil
+	case e.archived && e.onlyCopy:
+		return stored{problem: FileArchived}, nil
+	case !e.doubtful:
+		return stored{}, nil
+	}
+	f, err := entries{l.call, l.manifest}.firstIn(e.number, e.number+1)
+	if err != nil {
+		return stored{}, err
+	}
+	found, err := l.inspect(l.manifest, f)
+	if err == nil && found.problem == "" && !found.unerased {
+		l.topic.trust(f, found.bytes)
+	}
+	return found, err
+}
+
+// findSecondWriter pauses a topic whose log is behind its folder. A copy of a data directory keeps its branch, so only
+// this tells it from its original. After a restore such files are expected, and the user has been asked.
+func (l *listing) findSecondWriter() error {
+	if l.ahead == "" || l.topic.accepted || wasRestored(l.broker) {
+		return nil
+	}
+	source := l.files()
+	source.windowBytes = parquetfile.TailBytes
+	_, err := source.open(pathOf(l.manifest, l.ahead)) // a server has written it under this name
+	if err == nil || isOpaque(err) {
+		l.survey.paused = reasonSecondWriter
+		return nil
+	}
+	_, err = problemOf(err)
+	return err
 }
 
 // removeLeftovers reports what it cannot delete as unknown, which stops no upload.
@@ -300,28 +357,4 @@ func (t *topic) trust(f *engine.TierFile, bytes uint64) {
 		t.verified = map[uint64]uint64{}
 	}
 	t.verified[f.Number] = bytes
-}
-
-// replaceMissing uploads one of the missing files again, if it is still needed.
-func (r *runner) replaceMissing(t *topic, m *engine.Manifest) error {
-	folder := t.known().folder
-	if len(folder.missing) == 0 || folder.elsewhere {
-		return nil
-	}
-	number := folder.missing[0]
-	f, err := entries{r.call, m}.firstIn(max(number, m.First), number+1)
-	if err != nil {
-		return err
-	}
-	if f != nil && !neededFloors(r.engine, m).cover(f) {
-		found, err := r.ensureStored(m, f)
-		if err != nil {
-			return err
-		}
-		t.trust(f, found.bytes)
-	}
-	folder.missing, folder.missingShown = folder.missing[1:], folder.missingShown[min(1, len(folder.missingShown)):]
-	t.learn(func(f *facts) { f.folder = folder })
-	r.wakeIn(0)
-	return nil
 }

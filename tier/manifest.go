@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -53,6 +54,16 @@ func pathOf(m *engine.Manifest, name string) string { return m.Folder + "/" + na
 
 // forked reports that the log was restored or cut since a manifest's owner wrote it. That server may still run.
 func forked(b Log, m *engine.Manifest) bool { return m.Branch != b.Branch() }
+
+// wasRestored reports that the log has had another branch, whose server may have written to the same folders.
+func wasRestored(b *broker.Broker) bool {
+	for _, epoch := range b.NumberedEpochs() {
+		if epoch.Branch != b.Branch() {
+			return true
+		}
+	}
+	return false
+}
 
 // hasFiles may be called with nil.
 func hasFiles(m *engine.Manifest) bool { return m != nil && (m.First < m.Next || m.Pending != nil) }
@@ -161,8 +172,11 @@ func (fl floors) raisedTo(other floors) floors {
 }
 
 // uploaded returns floors that no later file of the manifest can be below.
-func (fl floors) uploaded(m *engine.Manifest) floors {
-	all := endFloors(m)
+func (fl floors) uploaded(m *engine.Manifest) floors { return fl.loweredTo(endFloors(m)) }
+
+// loweredTo returns the lower floor of each partition that other has.
+func (fl floors) loweredTo(other floors) floors {
+	all := slices.Clone(other)
 	for i := range all {
 		all[i] = min(all[i], at(fl, i))
 	}

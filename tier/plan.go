@@ -23,11 +23,13 @@ const (
 	never = time.Duration(math.MaxInt64 / 2)
 )
 
-// plan decides when a topic is uploaded, and what goes first.
+// plan decides when a topic is uploaded and evicted, and what goes first.
 type plan struct {
 	backlog   backlog
 	uploadMs  uint64
 	fileBytes uint64
+	local     engine.TierSettings
+	diskFull  bool // and the topic has a local limit, so it makes room without waiting for its times
 	retention func(partition int) engine.Policy
 	ages      clock.Ages
 }
@@ -35,6 +37,7 @@ type plan struct {
 func (s *Service) plan(e *engine.Engine, ages clock.Ages, t *engine.Topic, rule engine.TierRule, b backlog) plan {
 	return plan{
 		backlog: b, uploadMs: uploadMs(rule), fileBytes: uint64(s.options.FileBytes), ages: ages,
+		local: rule.TierSettings, diskFull: hasLocalLimit(rule) && s.options.DiskFull != nil && s.options.DiskFull(),
 		retention: func(partition int) engine.Policy { return e.Retention(t, uint32(partition)) },
 	}
 }
@@ -45,7 +48,8 @@ func uploadMs(rule engine.TierRule) uint64 {
 
 // dueIn is the time until the next upload, unless more is written.
 func (p plan) dueIn() time.Duration {
-	if p.backlog.bytes() >= batchFiles*p.fileBytes {
+	bytes := p.backlog.bytes()
+	if bytes >= batchFiles*p.fileBytes || (p.local.LocalBytes > 0 && bytes > p.local.LocalBytes/2) {
 		return 0
 	}
 	left := never
@@ -55,13 +59,13 @@ func (p plan) dueIn() time.Duration {
 	return left
 }
 
-// partitionDueIn leaves half of what retention allows for the upload itself, and for an outage.
+// partitionDueIn leaves half of what retention and local_ms allow for the upload itself, and for an outage.
 func (p plan) partitionDueIn(i int) time.Duration {
 	w := p.backlog[i]
 	switch {
 	case w.empty():
 		return never
-	case w.storedMs == 0: // trying shows what is wrong
+	case w.storedMs == 0, p.diskFull: // without a time, trying shows what is wrong
 		return 0
 	}
 	policy, limitMs := p.retention(i), p.uploadMs
@@ -71,7 +75,29 @@ func (p plan) partitionDueIn(i int) time.Duration {
 	if policy.TTLMs > 0 {
 		limitMs = min(limitMs, policy.TTLMs/2)
 	}
-	return milliseconds(limitMs - min(p.ages.AgeMs(w.storedMs), limitMs))
+	if p.local.LocalMs > 0 {
+		limitMs = min(limitMs, p.local.LocalMs/2)
+	}
+	return p.untilAge(w.storedMs, limitMs)
+}
+
+// evictionDueIn is the time until a manifest's next file is evicted, unless more is written.
+func (p plan) evictionDueIn(m *engine.Manifest, storedMs uint64) time.Duration {
+	switch {
+	case p.diskFull, p.exceedsLocalBytes(m):
+		return 0
+	case p.local.LocalMs > 0:
+		return p.untilAge(storedMs, p.local.LocalMs)
+	}
+	return never
+}
+
+func (p plan) exceedsLocalBytes(m *engine.Manifest) bool {
+	return p.local.LocalBytes > 0 && p.backlog.localBytes(m) > p.local.LocalBytes
+}
+
+func (p plan) untilAge(storedMs, ageMs uint64) time.Duration {
+	return milliseconds(ageMs - min(p.ages.AgeMs(storedMs), ageMs))
 }
 
 func milliseconds(ms uint64) time.Duration {

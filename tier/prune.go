@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"errors"
 	"time"
 
 	"ayder/broker"
@@ -10,6 +11,9 @@ import (
 
 // pruneWaitMax is how long a call waits for the runner, which may be busy with a store that does not answer.
 const pruneWaitMax = 20 * time.Second
+
+var errMayBeLost = errors.New("nothing is pruned while the only copy of some messages cannot be read, " +
+	"because an unknown file may have them: put the lost files back, or delete their messages")
 
 // pruning is a call of Prune for one topic. Its results are set before done is closed.
 type pruning struct {
@@ -38,11 +42,21 @@ func (s *Service) Prune(c *broker.Call, topicOrGlob string) (files []string, err
 			return files, err
 		}
 		files = append(files, p.files...)
-		if p.err != nil {
+		if p.err == errMayBeLost {
+			return files, problem.TierConflict.With("topic %q: %v", m.Name, p.err)
+		} else if p.err != nil {
 			return files, problem.TierUnavailable.With("topic %q: %v", m.Name, p.err)
 		}
 	}
 	return files, nil
+}
+
+// PruneWarning is for the answer to Prune, or is "". The restored log cannot tell what the original has evicted since.
+func (s *Service) PruneWarning(c *broker.Call, _ string) string {
+	if !wasRestored(c.Broker()) {
+		return ""
+	}
+	return "this log was restored or cut, and " + warningOriginal
 }
 
 func (s *Service) awaitPruning(c *broker.Call, p *pruning) error {
@@ -82,8 +96,11 @@ func (r *runner) prune(t *topic, m *engine.Manifest) (files []string, _ error) {
 			return files, err
 		}
 		folder := t.known().folder
-		if folder.elsewhere {
-			return files, errElsewhere
+		if folder.paused != "" {
+			return files, errors.New(folder.paused)
+		}
+		if len(folder.lost) > 0 && folder.unknownFiles > 0 {
+			return files, errMayBeLost
 		}
 		more = folder.unknownFiles > uint64(len(folder.unknown))
 		for _, name := range folder.unknown {

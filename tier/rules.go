@@ -87,14 +87,14 @@ func beginAtFloors(c *broker.Call, t *engine.Topic, withFolder bool) error {
 }
 
 // Resume lets paused topics go on, deleted ones too, and returns how many there were. The leader then lists their
-// folders, and uploads again what is missing there.
+// folders, and uploads again what is missing there and still in the log.
 func (s *Service) Resume(c *broker.Call, topicOrGlob string) (topics int, err error) {
 	all, err := s.manifestsOf(c, topicOrGlob)
 	if err != nil {
 		return 0, err
 	}
 	for _, m := range all {
-		paused := forked(c.Broker(), m) || s.term.Load().factsOf(m).folder.elsewhere
+		paused := forked(c.Broker(), m) || s.term.Load().factsOf(m).folder.paused != ""
 		if err := s.resume(c, m); err != nil {
 			return topics, err
 		}
@@ -107,7 +107,7 @@ func (s *Service) Resume(c *broker.Call, topicOrGlob string) (topics int, err er
 
 func (s *Service) resume(c *broker.Call, m *engine.Manifest) error {
 	if tm := s.term.Load(); tm != nil {
-		tm.topic(m).learn(func(f *facts) { f.resumed, f.folder.elsewhere = true, false })
+		tm.topic(m).learn(func(f *facts) { f.resumed, f.folder.paused = true, "" })
 		defer tm.work.Ring()
 	}
 	return untilSettled(func() error {

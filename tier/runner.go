@@ -29,7 +29,7 @@ type runner struct {
 	broker *broker.Broker
 	engine *engine.Engine
 
-	beganDay    uint64 // see listEvery
+	beganAt     uint64 // by StampMs
 	storePauses backoff.Exponential
 	dueAt       time.Duration // the earliest that a turn of this round has asked for
 }
@@ -42,7 +42,7 @@ func newRunner(s *Service, tm *term, r *broker.Runner) *runner {
 }
 
 func (r *runner) run() {
-	r.beganDay = r.today()
+	r.beganAt = r.broker.StampMs()
 	for {
 		select {
 		case <-r.ctx.Done():
@@ -86,18 +86,26 @@ func (r *runner) round() {
 // wakeIn asks for a round after some time at the latest.
 func (r *runner) wakeIn(d time.Duration) { r.dueAt = min(r.dueAt, r.steady()+min(d, never/2)) }
 
+// period numbers the present among periods that count from 1970, and asks for a round when the next one begins.
+func (r *runner) period(length time.Duration) uint64 {
+	now, ms := r.broker.StampMs(), uint64(length.Milliseconds())
+	r.wakeIn(max(milliseconds(ms-now%ms), watchEvery))
+	return now / ms
+}
+
 // serve gives a topic its turn, and keeps the outcome.
 func (r *runner) serve(t *topic) {
 	requests, erasures := r.stats.requests.Load(), r.term.erasures.Load()
 	defer t.learn(func(f *facts) { f.erasureTried = erasures })
+	before := r.engine.Manifest(t.id)
 	err := r.turn(t)
 	r.stats.workingBytes.Store(0)
 	switch {
 	case r.ctx.Err() != nil:
 	case errors.Is(err, broker.ErrManifestChanged):
 		r.wakeIn(0)
-	case err != nil && err != errElsewhere:
-		r.fail(t, err)
+	case err != nil && err != errPaused:
+		r.fail(t, err, hasAdvanced(before, r.engine.Manifest(t.id)))
 	default:
 		if t.known().failure != "" {
 			r.options.Logger.Info("tiering works again", "topic", r.nameOf(t))
@@ -116,7 +124,7 @@ type duty func(*runner, *topic, *engine.Manifest) error
 
 var duties = []duty{
 	(*runner).listIfDue, (*runner).finishPending, (*runner).beginErasure, (*runner).sweep, (*runner).replaceMissing,
-	(*runner).upload, (*runner).dropIfEmpty,
+	(*runner).forgetDeleted, (*runner).upload, (*runner).evict, (*runner).scrub, (*runner).dropIfEmpty,
 }
 
 // turn does each duty once. One that fails does not keep the others from their work, unless the store is away: a
@@ -138,10 +146,18 @@ func (r *runner) turn(t *topic) (failure error) {
 	return failure
 }
 
-func (r *runner) fail(t *topic, err error) {
+// hasAdvanced reports that a file was uploaded or evicted between two heads, either of which may be nil.
+func hasAdvanced(before, after *engine.Manifest) bool {
+	return before != nil && after != nil && (after.Next > before.Next || after.Evicted > before.Evicted)
+}
+
+// fail makes no pause after a turn that has advanced, or a duty that keeps failing would let the disk fill.
+func (r *runner) fail(t *topic, err error, advanced bool) {
 	reason, was := err.Error(), t.known().failure
 	t.learn(func(f *facts) { f.failure = reason })
-	t.retryAt = r.steady() + t.pauses.Next()
+	if t.retryAt = r.steady(); !advanced {
+		t.retryAt += t.pauses.Next()
+	}
 	r.stats.failures.Add(1)
 	r.report.Count(0, 1)
 	if _, ofStore := errors.AsType[storeError](err); !ofStore {
@@ -151,7 +167,9 @@ func (r *runner) fail(t *topic, err error) {
 		return
 	}
 	r.report.Report(broker.RunnerFailing, reason)
-	r.storePauses.Wait(r.ctx)
+	if !advanced {
+		r.storePauses.Wait(r.ctx)
+	}
 }
 
 func (r *runner) storeWorks() {

@@ -22,9 +22,15 @@ const (
 const (
 	reasonNoStore = "the leader has no tier store: start every node with --tier-to"
 	reasonForked  = "the log was restored or cut, and the original server may still use these files: " +
-		"once it does not, run ayder topic tier TOPIC --resume"
+		"once it does not, run ayder topic tier TOPIC --resume. Before you prune: " + warningOriginal
+	reasonSecondWriter = "its folder has newer files than this log knows, so this data directory is probably a copy: " +
+		"once no other server uses them, run ayder topic tier TOPIC --resume. Before you prune: " + warningOriginal
+	warningOriginal = "unknown files may be the only copy of messages that the original server has evicted"
+
+	reasonVanished = "none of them is in this store: check that --tier-to is where they were uploaded, or if they " +
+		"are deleted already, run ayder topic tier TOPIC --resume"
 	reasonElsewhere = "none of its files is in the store: check that --tier-to is the same place on every node, " +
-		"and run ayder topic tier TOPIC --resume, which uploads what is missing"
+		"and run ayder topic tier TOPIC --resume, which uploads what the log still has"
 )
 
 // From these shares of a limit of retention on, waiting messages are at risk. An upload is due at a half.
@@ -43,6 +49,15 @@ type Status struct {
 	Location string `json:"location,omitempty"` // the URL of its folder, once it has one
 	UploadMs uint64 `json:"upload_ms,omitempty"`
 
+	LocalMs         uint64 `json:"local_ms,omitempty"`
+	LocalLimitBytes uint64 `json:"local_bytes,omitempty"`
+
+	// Of the retained messages, in the bytes that max_bytes counts: those in the log, and those only in files.
+	StoredLocalBytes uint64 `json:"local_size_bytes"`
+	EvictedBytes     uint64 `json:"evicted_bytes"`
+	Evicted          bool   `json:"evicted"`                 // at some time, so it cannot be turned off
+	EvictionHeld     string `json:"eviction_held,omitempty"` // why what is due is not evicted; may name the store
+
 	Files        uint64 `json:"files"`
 	Bytes        uint64 `json:"bytes"`                    // of the files as they were first uploaded
 	LastUploadMs uint64 `json:"last_upload_ms,omitempty"` // in this leader's term
@@ -56,8 +71,9 @@ type Status struct {
 	SkippedMessages uint64 `json:"skipped_messages"`        // were deleted before their upload
 	SkippedAtMs     uint64 `json:"skipped_at_ms,omitempty"` // when that last happened, in this leader's term
 
-	// What the last listing has found, with the first few of each kind.
+	// What the last listing and the scrub have found, with the first few of each kind.
 	MissingFiles uint64        `json:"missing_files"`
+	LostFiles    uint64        `json:"lost_files"` // those of them that are the only copy, which come first
 	Missing      []MissingFile `json:"missing,omitempty"`
 	UnknownFiles uint64        `json:"unknown_files"`
 	Unknown      []string      `json:"unknown,omitempty"`
@@ -70,12 +86,15 @@ type PartitionStatus struct {
 	Partition      uint32 `json:"partition"`
 	UploadedOffset uint64 `json:"uploaded_offset"` // the messages below it are uploaded, or were deleted
 	NextOffset     uint64 `json:"next_offset"`
+	LocalOffset    uint64 `json:"local_offset"` // the log has the messages from here on
 }
 
 // MissingFile is one that the store should have, and lacks or has damaged.
 type MissingFile struct {
-	Name    string        `json:"name"` // in the topic's folder
-	Offsets []OffsetRange `json:"offsets"`
+	Name     string        `json:"name"` // in the topic's folder
+	Offsets  []OffsetRange `json:"offsets"`
+	Problem  string        `json:"problem"`   // FileMissing, FileDamaged or FileArchived
+	OnlyCopy bool          `json:"only_copy"` // the log cannot replace it, and reads of its offsets fail
 }
 
 // OffsetRange is the offsets of a partition from FirstOffset up to NextOffset.
@@ -90,8 +109,8 @@ func (r OffsetRange) String() string {
 	return fmt.Sprintf("offsets %d to %d of partition %d", r.FirstOffset, r.NextOffset-1, r.Partition)
 }
 
-func describeMissing(f *engine.TierFile) MissingFile {
-	missing := MissingFile{Name: f.Name}
+func describeFile(f *engine.TierFile, problem string, onlyCopy bool) MissingFile {
+	missing := MissingFile{Name: f.Name, Problem: problem, OnlyCopy: onlyCopy}
 	for i, p := range f.Parts {
 		if p.First < p.End.Offset {
 			missing.Offsets = append(missing.Offsets, OffsetRange{uint32(i), p.First, p.End.Offset})
@@ -119,7 +138,8 @@ func (s *Service) Status(c *broker.Call, t *engine.Topic) (Status, error) {
 		if on {
 			uploaded = firstWaiting(c.Engine, m, p)
 		}
-		st.Partitions = append(st.Partitions, PartitionStatus{uint32(i), uploaded, p.Next()})
+		local := max(p.Floor(), c.Engine.LocalFloor(p.Stream()))
+		st.Partitions = append(st.Partitions, PartitionStatus{uint32(i), uploaded, p.Next(), local})
 	}
 	return st, nil
 }
@@ -162,7 +182,8 @@ func (s *Service) status(b *broker.Broker, t *engine.Topic, m *engine.Manifest, 
 			st.Location = strings.TrimSuffix(s.options.URL, "/") + "/" + m.Folder
 		}
 		folder := known.folder
-		st.MissingFiles, st.Missing = uint64(len(folder.missing)), folder.missingShown
+		st.MissingFiles, st.Missing = uint64(len(folder.missing)+len(folder.lost)), folder.shown
+		st.LostFiles, st.Evicted = uint64(len(folder.lost)), m.HasEvicted()
 		st.UnknownFiles, st.Unknown = folder.unknownFiles, folder.unknown[:min(len(folder.unknown), namesShown)]
 	}
 	if t == nil {
@@ -172,6 +193,9 @@ func (s *Service) status(b *broker.Broker, t *engine.Topic, m *engine.Manifest, 
 	rule, on := ruleOf(e, t)
 	st.Pattern = rule.Glob
 	if !on {
+		for i := range t.Partitions() {
+			st.StoredLocalBytes += t.Partition(i).Bytes()
+		}
 		return st
 	}
 	for i := range t.Partitions() {
@@ -182,8 +206,17 @@ func (s *Service) status(b *broker.Broker, t *engine.Topic, m *engine.Manifest, 
 		st.SkippedMessages = skippedMessages(e, t, tm.topic(m))
 	}
 	st.UploadMs = uploadMs(rule)
+	st.LocalMs, st.LocalLimitBytes = rule.LocalMs, rule.LocalBytes
+	st.StoredLocalBytes = known.backlog.localBytes(m)
+	st.EvictedBytes = known.backlog.retainedBytes() - st.StoredLocalBytes
+	p := s.plan(e, b, t, rule, known.backlog)
+	overdue := p.exceedsLocalBytes(m) || (st.LagMessages > 0 && p.evictionDueIn(m, p.backlog.oldestMs()) == 0)
+	if overdue && st.State != StateRunning {
+		st.EvictionHeld = st.Reason
+	} else if hasLocalLimit(rule) {
+		st.EvictionHeld = known.held
+	}
 	if st.LagMessages > 0 {
-		p := s.plan(e, b, t, rule, known.backlog)
 		st.LagBytes, st.LagMs = p.backlog.bytes(), p.lagMs()
 		st.Late = p.late()
 		used := p.retentionUsed()
@@ -199,8 +232,8 @@ func (s *Service) state(b *broker.Broker, t *engine.Topic, m *engine.Manifest, k
 		return StatePaused, reasonForked
 	case !s.HasStore() && (on || hasFiles(m)):
 		return StateFailing, reasonNoStore
-	case known.folder.elsewhere:
-		return StatePaused, reasonElsewhere
+	case known.folder.paused != "":
+		return StatePaused, known.folder.paused
 	case known.failure != "" && (m != nil || (on && hasHadMessages(t))):
 		return StateFailing, known.failure
 	case on:

@@ -1,14 +1,19 @@
 package tier
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 
 	"ayder/backup/objstore"
 	"ayder/engine"
 	"ayder/internal/permission"
+	"ayder/internal/record"
 	"ayder/tier/parquetfile"
 )
+
+// replaceTries is how often a file is written before the runner gives up on reading it back.
+const replaceTries = 3
 
 // storeError is a failure of the store, as opposed to one of the log. It is likely to concern all topics.
 type storeError struct{ error }
@@ -16,10 +21,10 @@ type storeError struct{ error }
 func (e storeError) Unwrap() error { return e.error }
 
 // request counts a request, and explains its error.
-func (r *runner) request(verb, path string, err error) error {
-	r.stats.requests.Add(1)
+func (s *Service) request(verb, path string, err error) error {
+	s.stats.requests.Add(1)
 	if err != nil {
-		return storeError{fmt.Errorf("cannot %s %s: %w", verb, path, permission.Explain(err, r.options.URL))}
+		return storeError{fmt.Errorf("cannot %s %s: %w", verb, path, permission.Explain(err, s.options.URL))}
 	}
 	return nil
 }
@@ -45,22 +50,18 @@ func (r *runner) delete(m *engine.Manifest, name string) error {
 	return err
 }
 
-// stored is what the store has under a file's name.
-type stored struct {
-	exists          bool
-	sound           bool // it is undamaged, and has every message of its entry that is still needed, and no erased one
-	bytes, messages uint64
+// files reads one of this node's own files with one request, although the last message may have made it too large.
+func (r *runner) files() fileSource {
+	window := int64(r.options.FileBytes + max(r.options.FileBytes/4, parquetfile.TailBytes))
+	r.stats.workingBytes.Store(window + int64(groupCopies*r.groupBytes))
+	return fileSource{r.ctx, r.options.Store, window, r.request}
 }
 
-// readFooter reads a whole file, and verifies its checksums.
-func (r *runner) readFooter(m *engine.Manifest, name string) (_ *parquetfile.Footer, bytes uint64, _ error) {
-	path := pathOf(m, name)
-	data, err := r.options.Store.Get(r.ctx, path)
-	if err = r.request("read", path, err); err != nil {
-		return nil, 0, err
-	}
-	footer, err := parquetfile.Read(path, data, m.Topic, nil)
-	return footer, uint64(len(data)), err
+// stored is what the store has under a file's name.
+type stored struct {
+	problem         string // none if it is undamaged, and has every message of its entry that is still needed
+	unerased        bool   // it has erased messages, which a late request has brought back
+	bytes, messages uint64
 }
 
 // isOpaque reports that a file is there, and that this node can neither judge it nor may replace it.
@@ -70,47 +71,117 @@ func isOpaque(err error) bool {
 
 // inspect asks a file what it holds. Its entry cannot say, because that may have been encoded several times.
 func (r *runner) inspect(m *engine.Manifest, f *engine.TierFile) (stored, error) {
-	footer, bytes, err := r.readFooter(m, f.Name)
+	file, problem, err := r.files().verify(r.engine, m, f, nil)
 	switch {
-	case errors.Is(err, objstore.ErrNotFound):
-		return stored{}, nil
-	case isOpaque(err):
-		return stored{exists: true, sound: true, bytes: f.Bytes, messages: f.Messages}, nil
-	case errors.Is(err, parquetfile.ErrDamaged):
-		return stored{exists: true}, nil
-	case err != nil:
-		return stored{}, err
+	case isOpaque(err) || (problem == FileArchived && !r.isOnlyCopy(m, f)):
+		return stored{bytes: f.Bytes, messages: f.Messages}, nil
+	case file == nil:
+		return stored{problem: problem}, err
 	}
-	found := stored{exists: true, sound: r.holdsNeeded(m, f, footer), bytes: bytes}
-	for _, g := range footer.Groups {
+	found := stored{unerased: file.hasBelow(m.Erased), bytes: uint64(file.size)}
+	for _, g := range file.Groups {
 		found.messages += g.Next - g.First
-		found.sound = found.sound && g.First >= at(m.Erased, int(g.Partition))
 	}
 	return found, nil
 }
 
-func (r *runner) holdsNeeded(m *engine.Manifest, f *engine.TierFile, footer *parquetfile.Footer) bool {
-	lacking := make([]uint64, len(f.Parts))
-	from := make([]uint64, len(f.Parts))
-	for i, p := range f.Parts {
-		from[i] = r.firstNeeded(m.Topic, i, p.First, p.End.Offset)
-		lacking[i] = messagesIn(r.engine, streamOf(m.Topic, i), from[i], p.End.Offset)
+func (r *runner) isOnlyCopy(m *engine.Manifest, f *engine.TierFile) bool {
+	return isOnlyCopy(m, neededFloors(r.engine, m), f)
+}
+
+// ensureStored writes a file again unless a sound one is there. A problem remains if the log cannot replace it.
+func (r *runner) ensureStored(m *engine.Manifest, f *engine.TierFile) (stored, error) {
+	found, err := r.inspect(m, f)
+	switch {
+	case err != nil:
+		return found, err
+	case found.unerased:
+		return r.dropDeleted(m, f)
+	case found.problem == "" || r.isOnlyCopy(m, f):
+		return found, nil
 	}
-	for _, g := range footer.Groups {
-		if i := int(g.Partition); i < len(f.Parts) {
-			first, next := max(g.First, from[i]), min(g.Next, f.Parts[i].End.Offset)
-			held := messagesIn(r.engine, streamOf(m.Topic, i), first, next)
-			lacking[i] -= min(held, lacking[i])
+	return r.uploadAgain(m, f, found.problem == FileMissing)
+}
+
+// uploadAgain writes a file from the log. It writes even one without messages, which keeps out an earlier request that
+// is still on its way.
+func (r *runner) uploadAgain(m *engine.Manifest, f *engine.TierFile, once bool) (stored, error) {
+	data, messages, err := r.encodeAgain(m, f)
+	if err == nil {
+		err = r.put(m, f.Name, data, once)
+	}
+	return stored{bytes: uint64(len(data)), messages: messages}, err
+}
+
+// dropDeleted replaces a file by one without the messages that are no longer needed. It copies all the others from the
+// file itself, because the log may lack them. It changes nothing if it finds a problem.
+func (r *runner) dropDeleted(m *engine.Manifest, f *engine.TierFile) (_ stored, err error) {
+	var kept, copied digest
+	needed, path := neededFloors(r.engine, m), pathOf(m, f.Name)
+	e := r.newEncoder(m, f.Name, f.Bytes)
+	file, err := r.files().open(path)
+	if err == nil {
+		err = file.read(func(i uint32, offset, frameMs uint64, rec *record.Record) error {
+			if offset < at(needed, int(i)) {
+				return nil
+			}
+			e.messages++
+			return errors.Join(kept.add(i, offset, frameMs, rec), e.writer.Add(i, offset, frameMs, rec))
+		})
+	}
+	if err != nil {
+		problem, err := problemOf(err)
+		return stored{problem: problem}, err
+	}
+	if file.window = nil; !file.hasBelow(needed) {
+		return stored{bytes: uint64(file.size), messages: e.messages}, nil
+	}
+	data, err := e.writer.Close()
+	if err == nil {
+		_, err = parquetfile.Read(path, data, m.Topic, rowVisitor(copied.add).section)
+	}
+	if err != nil || copied.sum != kept.sum {
+		return stored{}, errors.Join(fmt.Errorf("%s is left as it is, because its copy differs", path), err)
+	}
+	return stored{bytes: uint64(len(data)), messages: e.messages}, r.replace(m, f.Name, data)
+}
+
+// replace writes over a file that may be the only copy, and holds on to the data until it has read them back.
+func (r *runner) replace(m *engine.Manifest, name string, data []byte) (err error) {
+	for range replaceTries {
+		if err := r.put(m, name, data, false); err != nil {
+			return err
+		}
+		back := storedFile{Footer: &parquetfile.Footer{Name: pathOf(m, name)}, source: r.files()}
+		if err = back.mustBe(data); err == nil {
+			break
 		}
 	}
-	return !floors(lacking).exceed(nil)
+	return err
+}
+
+func (f *storedFile) mustBe(data []byte) error {
+	for start := int64(0); start < int64(len(data)); start += f.source.windowBytes {
+		want := data[start:min(start+f.source.windowBytes, int64(len(data)))]
+		if got, err := f.bytesAt(start, int64(len(want))); err != nil {
+			return err
+		} else if !bytes.Equal(got, want) {
+			return storeError{fmt.Errorf("%s differs from what was written", f.Name)}
+		}
+	}
+	return nil
 }
 
 // firstNeeded is the first offset in [first, next) of a partition that is still needed, or next.
-func (r *runner) firstNeeded(topic uint32, partition int, first, next uint64) uint64 {
-	needed, kept := r.engine.NeededFrom(streamOf(topic, partition))
+func firstNeeded(e *engine.Engine, topic uint32, partition int, first, next uint64) uint64 {
+	needed, kept := e.NeededFrom(streamOf(topic, partition))
 	if !kept {
 		return next
 	}
 	return min(max(first, needed), next)
+}
+
+// isNeeded is true below the floor too, while a pipeline holds the message.
+func isNeeded(e *engine.Engine, topic uint32, partition int, offset uint64) bool {
+	return firstNeeded(e, topic, partition, offset, offset+1) == offset
 }

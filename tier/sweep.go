@@ -91,7 +91,9 @@ func (r *runner) dueNote(m *engine.Manifest) (below floors, due bool) {
 }
 
 func (r *runner) newRemoval(m *engine.Manifest, below floors) (*removal, error) {
-	rm := &removal{floors: below.raisedTo(m.Gone), next: m.First, end: m.Next, first: m.First}
+	// Gone is above what is needed if a repair has lost a floor.
+	below = below.raisedTo(m.Gone).loweredTo(neededFloors(r.engine, m).uploaded(m))
+	rm := &removal{floors: below, next: m.First, end: m.Next, first: m.First}
 	untouched, err := entries{r.call, m}.search(rm.floors.precede)
 	if err != nil {
 		return nil, err
@@ -111,11 +113,12 @@ func (r *runner) removeSome(t *topic, m *engine.Manifest) (err error) {
 		if !rm.floors.cover(f) {
 			if rm.erasure != nil && rm.floors.cut(f, m.Erased) {
 				left = 0
-				return true, r.rewrite(t, m, f)
+				return true, r.rewrite(t, m, f, rm.erasure)
 			}
 			return true, nil
 		}
 		if !floors(m.Gone).cover(f) {
+			t.deleting = t.deleting || !t.known().folder.vanished
 			if err := r.delete(m, f.Name); err != nil {
 				return false, err
 			}
@@ -139,17 +142,17 @@ func (r *runner) logRemoval(t *topic, m *engine.Manifest) error {
 	rm := t.removal
 	t.removal = nil // if the command's outcome is unknown, its files must not be counted twice
 	_, err := r.change(m, func(next *engine.Manifest) {
-		next.Gone, next.First = rm.floors, rm.first
+		next.Gone, next.First = rm.floors.raisedTo(m.Gone), rm.first
 		next.Files -= min(rm.files, m.Files)
 		next.Bytes -= min(rm.bytes, m.Bytes)
 		next.Notes = slices.DeleteFunc(slices.Clone(m.Notes), func(note engine.TierNote) bool {
-			return !floors(note.Floors).exceed(rm.floors)
+			return !floors(note.Floors).exceed(next.Gone)
 		})
 		if !endFloors(m).exceed(rm.floors) { // this also covers the entries that a repair has lost
 			next.First = m.Next
 			next.Files, next.Bytes = 0, 0
 		}
-		if rm.erasure != nil && t.known().folder.holdsOnlyKnown() {
+		if rm.erasure != nil && rm.erasure.left == "" && t.known().folder.holdsOnlyKnown() {
 			next.Erased = rm.erasure.floors.raisedTo(m.Erased)
 		}
 	})

@@ -36,12 +36,20 @@ type topic struct {
 	facts facts
 
 	// The rest is the runner's own.
-	pauses    backoff.Exponential
-	retryAt   time.Duration     // by Service.steady, after a failure
-	listed    bool              // in this term
-	listedDay uint64            // see listEvery
-	verified  map[uint64]uint64 // the sizes of the files that it has read or rewritten, by number
-	removal   *removal          // under way
+	pauses   backoff.Exponential
+	retryAt  time.Duration     // by Service.steady, after a failure
+	listed   bool              // in this term
+	listedAt uint64            // by StampMs
+	deleting bool              // this term has found its files, and has begun to delete some
+	accepted bool              // it was resumed in this term, whatever is in its folder
+	verified map[uint64]uint64 // the sizes of the files that it has read or rewritten, by number
+	removal  *removal          // under way
+
+	evictPauses           backoff.Exponential
+	evictAt               time.Duration // by Service.steady, after a hold
+	waitingFor, waitingMs uint64        // no entry from that number on is due before a file of that time
+
+	scrubStep, scrubNext uint64 // the step at hand, and the number from which its files are left
 }
 
 // facts are what the goroutines tell each other of a topic. Their lists are replaced, never changed.
@@ -49,11 +57,13 @@ type facts struct {
 	backlog  backlog
 	folder   survey // by the last listing
 	failure  string // of the last turn
+	held     string // why the last eviction could not be made
 	encoding bool   // messages that retention deletes now may be in the file already
 	resumed  bool   // since the last listing
 
 	// Of term.erasures: those that the runner is done with, and those that had been asked for before its last turn.
 	erasures, erasureTried uint64
+	unerasable             string // why the last one has left deleted messages
 
 	lastUploadMs uint64
 	skipped      uint64 // as far as the watcher has logged it
@@ -96,6 +106,7 @@ func (tm *term) topic(m *engine.Manifest) *topic {
 	if t == nil {
 		t = &topic{id: m.Topic, facts: facts{skipped: m.Skipped}}
 		t.pauses = backoff.Exponential{Min: retryPauseMin, Max: retryPauseMax}
+		t.evictPauses = t.pauses
 		tm.topics[m.Topic] = t
 	}
 	return t

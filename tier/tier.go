@@ -1,5 +1,6 @@
-// Package tier uploads the messages of topics to a bucket or a shared directory, as Parquet files, and deletes the
-// files when their messages have gone. No write and no read of the log waits for it.
+// Package tier uploads the messages of topics to a bucket or a shared directory, as Parquet files. It evicts old
+// messages from the log, and deletes the files when their messages have gone. No write and no read of the log waits
+// for it.
 //
 // The log is the only record of what is in the store. Each topic has a manifest there: a head (engine.Manifest) and an
 // entry for each file (entries.go). Two goroutines of the leader work from it:
@@ -7,18 +8,21 @@
 //   - The watcher measures what waits in each topic (watch.go, backlog.go). It never touches the store, so the status
 //     stays true while that hangs.
 //   - The runner makes all requests to the store, one at a time, and gives each topic a short turn (runner.go): it
-//     uploads (plan.go, encode.go, upload.go), deletes (sweep.go), erases (erase.go), lists (listing.go) and prunes.
+//     uploads (plan.go, encode.go, upload.go), evicts (evict.go), deletes (sweep.go), erases (erase.go), lists
+//     (listing.go), scrubs (faults.go) and prunes.
 //
 // A runner may outlive its term, and a request may take effect after it has failed. These rules make that harmless:
 //
 //   - A file's name and offsets are logged before it is written, and never change. So whoever writes it, and however
 //     often, the store has each offset once.
+//   - Whatever is written under that name has every message of it that is still needed, as it may be the only copy.
 //   - A file is deleted only for what no later leader can undo: committed floors, or a committed deletion of its topic.
 //   - A deletion is logged after it is done, and may be repeated.
 package tier
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -56,6 +60,11 @@ type Options struct {
 	// that the restore has paused then resume by themselves.
 	TookOver bool
 
+	// DiskFull says whether producers are refused for lack of space. It does not block.
+	DiskFull func() bool
+	// AskMembers returns nil once Service.CanRead has done so on a majority of a cluster, counting this node as one.
+	AskMembers func(ctx context.Context, path string) error
+
 	Clock      clock.Clock
 	Logger     *slog.Logger
 	Background func() // lowers the priority of the calling thread; may be nil
@@ -76,6 +85,7 @@ type Service struct {
 	changed atomic.Bool          // since the watcher's last look began
 	alarm   clock.Alarm          // ends the watcher's rest
 	stats   counters
+	answers answers
 }
 
 // New starts nothing. Run does the work, once there is a rule.
@@ -108,10 +118,11 @@ type Stats struct {
 	Uploads, UploadedBytes uint64 // files, also those that were written again
 	Deleted                uint64 // files
 	Requests, Failures     uint64
+	Evictions, Scrubbed    uint64 // files
 }
 
 type counters struct {
-	uploads, uploadedBytes, deleted, requests, failures atomic.Uint64
+	uploads, uploadedBytes, deleted, evictions, scrubbed, requests, failures atomic.Uint64
 
 	erasing      atomic.Uint64 // steps, which tell AwaitErased that it is worth waiting
 	workingBytes atomic.Int64  // of the file or the listing at hand
@@ -122,6 +133,7 @@ func (s *Service) Stats() Stats {
 	c := &s.stats
 	return Stats{
 		Uploads: c.uploads.Load(), UploadedBytes: c.uploadedBytes.Load(), Deleted: c.deleted.Load(),
+		Evictions: c.evictions.Load(), Scrubbed: c.scrubbed.Load(),
 		Requests: c.requests.Load(), Failures: c.failures.Load(),
 	}
 }

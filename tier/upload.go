@@ -108,20 +108,6 @@ func (r *runner) finishPending(t *topic, m *engine.Manifest) error {
 	return err
 }
 
-// ensureStored writes a file from the log, unless a sound one is there. It writes even one without messages, which
-// keeps out an earlier request that is still on its way.
-func (r *runner) ensureStored(m *engine.Manifest, f *engine.TierFile) (stored, error) {
-	found, err := r.inspect(m, f)
-	if err != nil || found.sound {
-		return found, err
-	}
-	data, messages, err := r.encodeAgain(m, f)
-	if err == nil {
-		err = r.put(m, f.Name, data, !found.exists)
-	}
-	return stored{exists: true, sound: true, bytes: uint64(len(data)), messages: messages}, err
-}
-
 // logUploaded turns the pending entry into one of the manifest. The file may have fewer messages than were meant for
 // it, if some were deleted before it was written.
 func (r *runner) logUploaded(t *topic, m *engine.Manifest, bytes, messages uint64) (*engine.Manifest, error) {

@@ -20,8 +20,8 @@ const (
 
 // What a topic and each of its partitions take in a term.
 const (
-	topicBytes     = 400
-	partitionBytes = 40
+	topicBytes     = 600
+	partitionBytes = 48
 )
 
 // watcher measures the backlogs, and wakes the runner.

@@ -19,7 +19,7 @@ type Tiering struct {
 
 // TierWork counts what this node has done to the store. It is tier.Stats.
 type TierWork struct {
-	Uploads, UploadedBytes, Deleted, Requests, Failures uint64
+	Uploads, UploadedBytes, Deleted, Requests, Failures, Evictions, Scrubbed uint64
 }
 
 // TieredTopic is how far a topic has been uploaded.

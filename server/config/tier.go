@@ -50,7 +50,7 @@ func (c *Config) checkTier() error {
 	}
 	if b.To != "" && t.KeepDeleted < b.Keep {
 		c.note("tier-keep-deleted (%v) is less than backup-keep (%v), so a restore may need files that are gone; "+
-			"they are then uploaded again", t.KeepDeleted, b.Keep)
+			"evicted messages are then lost, and others are uploaded again", t.KeepDeleted, b.Keep)
 	}
 	if b.KeyFile != "" {
 		c.note("backup-key-file does not encrypt the files in tier-to, which other programs must read; " +

@@ -25,7 +25,7 @@ func Read(name string, file []byte, topic uint32, visit func(record.Section) err
 		var sections []record.Section
 		data := file[g.Start : g.Start+g.Size]
 		if visit == nil {
-			err = f.verify(i, data)
+			err = f.Verify(i, data)
 		} else {
 			sections, err = f.Sections(i, data, topic)
 		}
@@ -58,7 +58,7 @@ const stepBytes = 1 << 10
 
 // Decode is Sections for background work.
 func (f *Footer) Decode(group int, data []byte, topic uint32, how Decoding) ([]record.Section, error) {
-	if err := f.verify(group, data); err != nil {
+	if err := f.Verify(group, data); err != nil {
 		return nil, err
 	}
 	d := takeDecoder()
@@ -69,7 +69,8 @@ func (f *Footer) Decode(group int, data []byte, topic uint32, how Decoding) ([]r
 	return slices.Clone(d.sections), nil
 }
 
-func (f *Footer) verify(group int, data []byte) error {
+// Verify checks a row group without decoding it.
+func (f *Footer) Verify(group int, data []byte) error {
 	if g := &f.Groups[group]; int64(len(data)) != g.Size || checksum(data) != g.checksum {
 		return f.damagedGroup(group, "the checksum is wrong")
 	}

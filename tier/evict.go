@@ -1,0 +1,233 @@
+package tier
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"ayder/broker"
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+// Evicting a file raises the local floors to its ends, after which the log lets go of its messages. Files go in order.
+// Before that, the leader reads the file back and compares it with the log, and a majority of the members reads it too.
+
+const (
+	// A turn evicts up to so many files, or files' worth of bytes, with one command. It uploads only one, so eviction
+	// catches up.
+	evictionsPerTurn = 32
+	evictionFiles    = 2
+
+	// diskCheckEvery is how soon a full disk is noticed while nothing is written, as when it refuses all producers.
+	diskCheckEvery = 10 * time.Second
+)
+
+const reasonOtherStore = "none of the files that hold its evicted messages is in the store, so this may be another " +
+	"one: put them back, or correct --tier-to"
+
+// hold is why a file that is due cannot be evicted. It is no failure: the topic's other work goes on at full speed.
+type hold struct{ error }
+
+func hasLocalLimit(rule engine.TierRule) bool { return rule.LocalMs > 0 || rule.LocalBytes > 0 }
+
+func localFloors(m *engine.Manifest) floors {
+	all := make(floors, len(m.Local))
+	for i, mark := range m.Local {
+		all[i] = mark.Offset
+	}
+	return all
+}
+
+// isOnlyCopy reports whether a file has needed messages that the log has let go of.
+func isOnlyCopy(m *engine.Manifest, needed floors, f *engine.TierFile) bool {
+	return localFloors(m).cut(f, needed)
+}
+
+// evict evicts the next few files that are due.
+func (r *runner) evict(t *topic, m *engine.Manifest) error {
+	source := r.engine.TopicByID(t.id)
+	rule, on := ruleOf(r.engine, source)
+	if !on || !hasLocalLimit(rule) {
+		t.evictionGoesOn()
+		return nil
+	}
+	p := r.plan(r.engine, r.broker, source, rule, t.known().backlog)
+	if p.backlog.localBytes(m) > 0 {
+		r.wakeIn(diskCheckEvery)
+	}
+	if left := t.evictAt - r.steady(); left > 0 {
+		r.wakeIn(left)
+		return nil
+	}
+	next, files, err := r.verifyDue(t, m, p)
+	if now, on := ruleOf(r.engine, source); files > 0 && on && now == rule { // which may have changed meanwhile
+		if _, err := r.call.PutManifest(m.Topic, m, next, nil); err != nil {
+			return err
+		}
+		r.stats.evictions.Add(files)
+	}
+	if files > 0 {
+		r.wakeIn(0)
+	}
+	if err == nil || errors.Is(err, broker.ErrManifestChanged) || r.ctx.Err() != nil {
+		t.evictionGoesOn()
+		return err
+	}
+	if t.known().held == "" {
+		r.options.Logger.Warn("eviction is held up", "topic", m.Name, "reason", err)
+	}
+	t.learn(func(f *facts) { f.held = err.Error() })
+	if _, held := errors.AsType[hold](err); !held {
+		return err
+	}
+	pause := t.evictPauses.Next()
+	t.evictAt = r.steady() + pause
+	r.wakeIn(pause)
+	return nil
+}
+
+func (t *topic) evictionGoesOn() {
+	t.evictAt = 0
+	t.evictPauses.Reset()
+	t.learn(func(f *facts) { f.held = "" })
+}
+
+// verifyDue returns a head in which some files are evicted, also with an error about the one after them.
+func (r *runner) verifyDue(t *topic, m *engine.Manifest, p plan) (_ *engine.Manifest, files uint64, _ error) {
+	next := *m
+	for bytes := uint64(0); files < evictionsPerTurn && bytes < evictionFiles*p.fileBytes; files++ {
+		f, err := r.nextDue(t, &next, p)
+		if f != nil {
+			err = r.verifyEviction(t, m, &next, f)
+		}
+		if f == nil || err != nil {
+			return &next, files, err
+		}
+		local := make([]engine.Mark, max(len(f.Parts), len(next.Local)))
+		copy(local, next.Local)
+		for i, part := range f.Parts {
+			if part.End.Offset > max(part.First, local[i].Offset) {
+				local[i] = part.End.Mark
+			}
+		}
+		next.Evicted, next.Local = f.Number+1, local
+		bytes += f.Bytes
+	}
+	return &next, files, nil
+}
+
+// nextDue returns the first entry of which the log holds a needed message, if it is due.
+func (r *runner) nextDue(t *topic, m *engine.Manifest, p plan) (found *engine.TierFile, err error) {
+	isDue := func(storedMs uint64) bool {
+		left := p.evictionDueIn(m, storedMs)
+		if left > 0 {
+			r.wakeIn(left)
+		}
+		return left == 0
+	}
+	first := max(m.First, m.Evicted)
+	if first >= m.Next || (t.waitingFor == first && t.waitingMs != 0 && !isDue(t.waitingMs)) {
+		return nil, nil
+	}
+	inLog := neededFloors(r.engine, m).raisedTo(localFloors(m))
+	if !endFloors(m).exceed(inLog) {
+		return nil, nil
+	}
+	_, err = entries{r.call, m}.each(first, m.Next, func(f *engine.TierFile) (bool, error) {
+		if !inLog.cover(f) {
+			found = f
+		}
+		return found == nil, nil
+	})
+	if found == nil {
+		return nil, err
+	}
+	if t.waitingFor, t.waitingMs = first, found.StoredMs; !isDue(found.StoredMs) {
+		return nil, nil
+	}
+	return found, nil
+}
+
+// verifyEviction returns nil if the log may let go of a file's messages. next has the files before it evicted.
+func (r *runner) verifyEviction(t *topic, m, next *engine.Manifest, f *engine.TierFile) error {
+	if err := r.prepareFolder(t, m); err == errPaused {
+		return hold{errors.New(t.known().folder.paused)}
+	} else if err != nil {
+		return err
+	}
+	if t.known().folder.otherStore {
+		return hold{errors.New(reasonOtherStore)}
+	}
+	from := neededFloors(r.engine, m).raisedTo(localFloors(next))
+	for i, part := range f.Parts {
+		if part.First < part.End.Offset && messagesIn(r.engine, streamOf(m.Topic, i), at(from, i), part.First) > 0 {
+			return hold{fmt.Errorf("%v are in no file, because they were skipped and a pipeline still needs them, or "+
+				"because a repair has lost the file's entry; eviction goes on once they are deleted",
+				OffsetRange{uint32(i), at(from, i), part.First})}
+		}
+	}
+	if err := r.readBack(t, m, f, from); err != nil {
+		return err
+	}
+	if r.options.AskMembers != nil {
+		if err := r.options.AskMembers(r.ctx, pathOf(m, f.Name)); err != nil {
+			return hold{fmt.Errorf("a majority of the nodes must be able to read the tier store, so check that "+
+				"--tier-to is the same place on each: %w", err)}
+		}
+	}
+	return nil
+}
+
+// readBack makes sure that a file has what the log has from some floors on. It uploads it again if it has not.
+func (r *runner) readBack(t *topic, m *engine.Manifest, f *engine.TierFile, from floors) error {
+	problem, err := r.compare(m, f, from)
+	if problem == FileMissing || problem == FileDamaged {
+		r.options.Logger.Warn("a file differs from the log, and is uploaded again before its eviction",
+			"topic", m.Name, "file", f.Name, "problem", problem)
+		var again stored
+		if again, err = r.uploadAgain(m, f, problem == FileMissing); err != nil {
+			return err
+		}
+		t.trust(f, again.bytes)
+		problem, err = r.compare(m, f, from)
+	}
+	switch {
+	case problem != "":
+		return hold{fmt.Errorf("%s cannot be read back: it is %s", pathOf(m, f.Name), problem)}
+	case isOpaque(err):
+		return hold{err}
+	}
+	return err
+}
+
+// compare takes a file that differs from the log for a damaged one. It may have more: what a repair has taken out.
+func (r *runner) compare(m *engine.Manifest, f *engine.TierFile, from floors) (problem string, _ error) {
+	var inFile, inLog digest
+	file, problem, err := r.files().verify(r.engine, m, f, func(i uint32, offset, ms uint64, rec *record.Record) error {
+		if offset < at(from, int(i)) || r.engine.SkipGaps(streamOf(m.Topic, int(i)), offset) != offset {
+			return nil
+		}
+		return inFile.add(i, offset, ms, rec)
+	})
+	if file == nil {
+		return problem, err
+	}
+	var ch chunk
+	for _, g := range file.Groups {
+		i := int(g.Partition)
+		add := func(offset, ms uint64, rec *record.Record) (bool, error) {
+			return true, inLog.add(g.Partition, offset, ms, rec)
+		}
+		stop, err := ch.scan(r.call, streamOf(m.Topic, i), max(g.First, at(from, i)), g.Next, add)
+		if err != nil && !isNeeded(r.engine, m.Topic, i, stop) {
+			return "", broker.ErrManifestChanged // begin again, above the new floor
+		} else if err != nil {
+			return "", fmt.Errorf("partition %d: %w", i, err)
+		}
+	}
+	if inFile.sum != inLog.sum {
+		return FileDamaged, nil
+	}
+	return "", nil
+}

@@ -1,0 +1,162 @@
+package tier
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"ayder/engine"
+)
+
+// A file that is missing or unsound is uploaded again from the log. If it is the only copy it is lost, and is reported
+// until it is back or its messages are deleted.
+
+const (
+	// The scrub reads each evicted file once in scrubSteps steps, which is 30 days. Its number says in which step, and
+	// steps count from 1970, so no restart puts it off. The count is prime, so the time of day varies.
+	scrubStep  = time.Hour
+	scrubSteps = 719
+)
+
+// fault is a needed file that has a problem.
+type fault struct {
+	number  uint64
+	problem string
+}
+
+func findFault(faults []fault, number uint64) (int, bool) {
+	return slices.BinarySearchFunc(faults, number, func(f fault, n uint64) int { return cmp.Compare(f.number, n) })
+}
+
+// without copies no list to take out its first item.
+func without(faults []fault, number uint64) []fault {
+	switch i, found := findFault(faults, number); {
+	case !found:
+		return faults
+	case i == 0:
+		return faults[1:]
+	default:
+		return slices.Concat(faults[:i], faults[i+1:])
+	}
+}
+
+// describeFaults brings a survey's first few faults up to date, the lost files leading.
+func (r *runner) describeFaults(m *engine.Manifest, s *survey) error {
+	s.shown = nil
+	for _, faults := range [][]fault{s.lost, s.missing} {
+		for _, fault := range faults[:min(len(faults), namesShown-len(s.shown))] {
+			f, err := entries{r.call, m}.firstIn(max(fault.number, m.First), fault.number+1)
+			if err != nil {
+				return err
+			} else if f != nil {
+				s.shown = append(s.shown, describeFile(f, fault.problem, r.isOnlyCopy(m, f)))
+			}
+		}
+	}
+	return nil
+}
+
+// noteFile keeps what is now known of a file. Only the log's lack of its messages lets a problem remain.
+func (r *runner) noteFile(t *topic, m *engine.Manifest, number uint64, problem string) error {
+	was := t.known().folder
+	s := was
+	s.missing, s.lost = without(s.missing, number), without(s.lost, number)
+	if problem != "" {
+		i, _ := findFault(s.lost, number)
+		s.lost = slices.Concat(s.lost[:i], []fault{{number, problem}}, s.lost[i:])
+	} else if len(s.missing)+len(s.lost) == len(was.missing)+len(was.lost) {
+		return nil
+	}
+	s.otherStore = s.otherStore && len(s.lost) > 0
+	if err := r.describeFaults(m, &s); err != nil {
+		return err
+	}
+	t.learn(func(f *facts) { s.paused, f.folder = f.folder.paused, s })
+	if len(s.lost) > len(was.lost) {
+		r.logLost(m, s)
+	}
+	return nil
+}
+
+func (r *runner) logLost(m *engine.Manifest, s survey) {
+	r.options.Logger.Error("files in the tier store that are the only copy of their messages cannot be read: "+
+		"put them back, or delete those messages", "topic", m.Name, "folder", m.Folder, "files", len(s.lost),
+		"first", s.shown[:min(len(s.lost), len(s.shown))])
+}
+
+// checkFile reads a file unless its messages are deleted, and puts it right if it can.
+func (r *runner) checkFile(t *topic, m *engine.Manifest, number uint64) error {
+	f, err := entries{r.call, m}.firstIn(max(number, m.First), number+1)
+	var found stored
+	if f != nil && !neededFloors(r.engine, m).cover(f) {
+		found, err = r.ensureStored(m, f)
+		_, known := t.verified[number] // others take no memory, or a scrub would remember every file
+		if err == nil && found.problem == "" && (known || found.bytes != f.Bytes) {
+			t.trust(f, found.bytes)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return r.noteFile(t, m, number, found.problem)
+}
+
+// replaceMissing uploads one of the missing files again.
+func (r *runner) replaceMissing(t *topic, m *engine.Manifest) error {
+	folder := t.known().folder
+	if len(folder.missing) == 0 || folder.paused != "" {
+		return nil
+	}
+	err := r.checkFile(t, m, folder.missing[0].number)
+	if err == nil {
+		r.wakeIn(0)
+	}
+	return err
+}
+
+// forgetDeleted stops reporting the lost files whose messages are deleted. It looks at those that are shown, and leaves
+// it to the listing to find others.
+func (r *runner) forgetDeleted(t *topic, m *engine.Manifest) error {
+	for _, file := range t.known().folder.shown {
+		needed := slices.ContainsFunc(file.Offsets, func(o OffsetRange) bool {
+			return isNeeded(r.engine, m.Topic, int(o.Partition), o.NextOffset-1)
+		})
+		if _, number, _ := parseFileName(file.Name); file.OnlyCopy && !needed {
+			if err := r.noteFile(t, m, number, ""); err != nil {
+				return err
+			}
+			r.wakeIn(0)
+		}
+	}
+	return nil
+}
+
+// scrub reads the next evicted file whose step has come.
+func (r *runner) scrub(t *topic, m *engine.Manifest) error {
+	if m.First >= m.Evicted || t.known().folder.paused != "" {
+		return nil
+	}
+	now := r.period(scrubStep)
+	if t.scrubStep == 0 {
+		t.scrubStep = now + 1
+	}
+	for t.scrubStep = max(t.scrubStep, now+1-min(now, scrubSteps)); t.scrubStep <= now; t.scrubStep++ {
+		number := max(t.scrubNext, m.First)
+		number += (t.scrubStep%scrubSteps + scrubSteps - number%scrubSteps) % scrubSteps
+		if number >= m.Evicted {
+			t.scrubNext = 0
+			continue
+		}
+		if err := r.prepareFolder(t, m); err != nil {
+			return err
+		}
+		if err := r.checkFile(t, m, number); err != nil {
+			return err
+		}
+		t.scrubNext = number + 1
+		r.stats.scrubbed.Add(1)
+		r.wakeIn(0)
+		break
+	}
+	return nil
+}

@@ -1,0 +1,211 @@
+package tier_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"ayder/backup"
+	"ayder/server/servertest"
+	"ayder/test/testkit"
+	"ayder/tier"
+)
+
+func (n *node) awaitLost(files uint64) tier.Status {
+	n.t.Helper()
+	return n.await("t", "so many files are lost", func(st tier.Status) bool { return st.LostFiles == files })
+}
+
+func TestALostFileStaysReportedAndBlocksNothing(t *testing.T) {
+	n := start(t).evicted(3)
+	names, before := n.files("t"), n.bucket.snapshot()
+	n.bucket.remove(names[0])
+	n.bucket.set(names[1], before[names[1]][1:])
+	n.Pass(day)
+	first := n.awaitLost(2).Missing[0]
+	offsets := []tier.OffsetRange{{FirstOffset: 0, NextOffset: 10}}
+	if first.Problem != tier.FileMissing || !first.OnlyCopy || !slices.Equal(first.Offsets, offsets) {
+		t.Fatalf("%+v", first)
+	}
+	n.restart()
+	n.awaitLost(2)
+	n.resume("t")
+	n.produce("t", 0, 10)
+	st := n.awaitLocalOffset(40)
+	if st.LostFiles != 2 || st.Missing[1].Problem != tier.FileDamaged || len(n.files("t")) != 3 {
+		t.Fatalf("%+v", st)
+	}
+
+	moved := strings.Replace(names[0], "day=2", "day=1", 1)
+	n.bucket.set(moved, before[names[0]])
+	if files, err := n.Tiers().Prune(n.call(), "t"); err == nil {
+		t.Errorf("pruned %v", files)
+	}
+	n.bucket.set(names[1], before[names[1]])
+	n.Pass(time.Hour)
+	n.awaitLost(1)
+	n.deleteBefore("t", 0, 10)
+	n.awaitLost(0)
+	if files := n.prune("t"); len(files) != 1 {
+		t.Errorf("pruned %v", files)
+	}
+}
+
+func TestNothingIsEvictedToAnotherStore(t *testing.T) {
+	n := start(t).evicted(2)
+	before := n.bucket.snapshot()
+	for name := range before {
+		n.bucket.remove(name)
+	}
+	n.restart()
+	n.awaitState("t", tier.StatePaused)
+	n.resume("t")
+	for range 2 {
+		n.produce("t", 0, 10)
+		n.awaitUploaded("t")
+		if st := n.awaitHeld("another"); st.LostFiles != 2 || st.Partitions[0].LocalOffset != 20 {
+			t.Fatalf("%+v", st)
+		}
+		n.restart()
+	}
+	for name, data := range before {
+		n.bucket.set(name, data)
+	}
+	n.Pass(time.Hour)
+	n.awaitLocalOffset(40)
+}
+
+func TestTheScrubReadsEachEvictedFileOnceAMonth(t *testing.T) {
+	n := start(t).evicted(3)
+	name := n.files("t")[1]
+	n.bucket.set(name, flipped(n.bucket.snapshot()[name]))
+	for range 2 {
+		n.Pass(719 * time.Hour / 2)
+		n.settle()
+	}
+	testkit.Eventually(t, "all are read", func() bool { return n.Tiers().Stats().Scrubbed >= 3 })
+	n.Pass(time.Minute)
+	n.resume("t") // its listing sees the right size
+	n.settle()
+	if st := n.awaitLost(1); !strings.HasSuffix(name, st.Missing[0].Name) || n.Tiers().Stats().Scrubbed != 3 {
+		t.Errorf("%+v, %+v", st, n.Tiers().Stats())
+	}
+}
+
+func TestEraseRewritesTheOnlyCopyFromItself(t *testing.T) {
+	n := start(t).evicted(2)
+	n.deleteBefore("t", 0, 13)
+	spoiled := false
+	n.bucket.intercept(func(_ context.Context, verb, name string, do func() error) error {
+		err := do()
+		if verb == "put" && !spoiled {
+			spoiled = true
+			n.bucket.set(name, flipped(n.bucket.snapshot()[name]))
+		}
+		return err
+	})
+	if kept := n.erase(); kept != "" {
+		t.Fatal(kept)
+	}
+	n.mustHold("t", span(13, 20))
+}
+
+func TestEraseLeavesADamagedOnlyCopy(t *testing.T) {
+	n := start(t).evicted(2)
+	name := n.files("t")[1]
+	right := n.bucket.snapshot()[name]
+	n.bucket.set(name, flipped(right))
+	n.deleteBefore("t", 0, 13)
+	if kept := n.erase(); !strings.Contains(kept, name+" is damaged") {
+		t.Errorf("kept: %q", kept)
+	}
+	if n.awaitLost(1); !bytes.Equal(n.bucket.snapshot()[name], flipped(right)) {
+		t.Fatal("it was replaced")
+	}
+	n.bucket.set(name, right)
+	if kept := n.erase(); kept != "" {
+		t.Error(kept)
+	}
+	n.mustHold("t", span(13, 20))
+	n.Pass(time.Hour)
+	n.awaitLost(0)
+}
+
+func TestErasedMessagesThatComeBackAreErasedFromTheOnlyCopy(t *testing.T) {
+	n := start(t).evicted(1)
+	name := n.files("t")[0]
+	whole := n.bucket.snapshot()[name]
+	n.deleteBefore("t", 0, 3)
+	n.erase()
+	n.bucket.set(name, whole) // as a late request would
+	n.Pass(day)
+	n.awaitHolds("t", span(3, 10))
+}
+
+func TestErasingADeletedTopicInAnotherStoreIsNotComplete(t *testing.T) {
+	n := start(t).withFiles(2)
+	n.client.MustDo(t, "DELETE", "/broker/topics/t", "")
+	for _, name := range n.files("t") {
+		n.bucket.remove(name)
+	}
+	n.restart()
+	if kept := n.erase(); !strings.Contains(kept, "--tier-to") {
+		t.Errorf("kept: %q", kept)
+	}
+	n.resume("t")
+	if kept := n.erase(); kept != "" {
+		t.Error(kept)
+	}
+}
+
+func TestFailingDeletionsDoNotSlowEviction(t *testing.T) {
+	n := start(t, "--tier-keep-deleted=0").evicted(1)
+	n.bucket.intercept(failing("delete", errors.New("access denied")))
+	n.deleteBefore("t", 0, 10)
+	n.awaitState("t", tier.StateFailing)
+	n.produce("t", 0, 10)
+	n.Pass(time.Minute)
+	n.awaitLocalOffset(20)
+}
+
+func TestACopyOfADataDirectoryIsPaused(t *testing.T) {
+	original := start(t, "--tier-keep-deleted=0").withFiles(2)
+	testkit.Must(t, original.Stop())
+	n := newNode(t, original.bucket, "--tier-keep-deleted=0")
+	for _, path := range original.Disk().Paths() {
+		data, _ := original.Disk().Get(path)
+		n.Disk().Put(path, data)
+	}
+	original.started().produce("t", 0, 10)
+	original.awaitUploaded("t")
+	n.started().deleteBefore("t", 0, 20)
+	if st := n.awaitState("t", tier.StatePaused); !strings.Contains(st.Reason, "a copy") {
+		t.Fatalf("%+v", st)
+	}
+	n.erase()
+	n.mustHold("t", span(0, 30))
+	n.resume("t")
+	n.prune("t")
+	n.awaitHolds("t", nil)
+}
+
+func TestARestoreWarnsOfPruning(t *testing.T) {
+	original := start(t, "--backup-to="+servertest.BackupDir).withFiles(1)
+	if warning := original.Tiers().PruneWarning(original.call(), "t"); warning != "" {
+		t.Error(warning)
+	}
+	testkit.Must(t, original.Stop())
+	n := restoredFrom(original, backup.Target{}).started()
+	reason := n.status("t").Reason
+	n.resume("t")
+	n.restart()
+	for _, text := range []string{reason, n.Tiers().PruneWarning(n.call(), "t")} {
+		if !strings.Contains(text, "only copy") {
+			t.Errorf("no warning in %q", text)
+		}
+	}
+}
