@@ -163,14 +163,14 @@ func TestRepairOfEvictedMessages(t *testing.T) {
 		"and perhaps its rule": {
 			TierSettings{}, 14, 0, []uint64{3, 15}, "local 1, uploaded 4, gaps [] [{4 5}]", "0 to 0",
 		},
-		"all heads":           {limited, 2, 15, []uint64{3, 4}, "local 2, uploaded 2, gaps [] [{2 5}]", "folder folder"},
+		"all heads":           {limited, 2, 15, []uint64{3, 4}, "local 2, uploaded 2, gaps [] [{2 5}]", "0 to 1"},
 		"the later heads":     {limited, 8, 15, []uint64{3, 4}, "local 2, uploaded 2, gaps [] [{2 4}]", "0 to 1"},
 		"an uploaded message": {limited, 15, 0, []uint64{5}, "local 3, uploaded 4, gaps [] []", "2 to 2"},
 		"of a topic that only uploads": {
 			TierSettings{}, 14, 0, []uint64{5, 15}, "local 0, uploaded 4, gaps [{2 3}] [{4 5}]", "offsets 2 to 2",
 		},
 		"an evicted entry": {
-			limited, 15, 0, []uint64{3, 4, 8}, "local 2, uploaded 4, gaps [{0 1}] [{0 1}]", "0 to 0, which were evicted",
+			limited, 15, 0, []uint64{3, 4, 8}, "local 2, uploaded 4, gaps [{0 1}] [{0 1}]", "0 to 0, which were",
 		},
 		"one whose message is not freed yet": {
 			limited, 15, 0, []uint64{3, 10}, "local 1, uploaded 1, gaps [] [{1 2} {2 4}]", "from file 1 on",

@@ -160,7 +160,8 @@ func (v *Salvager) unknownTierFiles(m *Manifest, next uint64) (n uint64) {
 // fitManifest takes back what a head's notes say of floors whose commands are lost, so that no file of a kept message
 // counts as dead. It also counts bytes as the partitions do, which lack those of missing messages.
 func (v *Salvager) fitManifest(t *Topic, m *Manifest) {
-	m.Notes, m.Ends, m.Local = slices.Clone(m.Notes), slices.Clone(m.Ends), slices.Clone(m.Local)
+	m.Notes = slices.Clone(m.Notes)
+	m.Ends, m.Local = slices.Clone(m.Ends), slices.Clone(m.Local)
 	for i := range m.Notes {
 		m.Notes[i].Floors = capToFloors(m.Notes[i].Floors, t)
 	}

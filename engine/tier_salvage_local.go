@@ -124,7 +124,8 @@ func (v *Salvager) moveLocalFloors(t *Topic) {
 		m.Evicted, m.Local = last.Number+1, last.marks()
 	}
 	if m.Evicted > m.Next { // the heads that counted these entries are lost
-		m.Next, m.Ends, m.Pending = m.Evicted, last.tierEnds(), nil
+		m.Next, m.Ends = m.Evicted, last.tierEnds()
+		m.Pending = nil
 		v.countTierFiles(&m)
 	}
 	for i, p := range t.partitions {

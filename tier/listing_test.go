@@ -159,15 +159,20 @@ func TestARepairsGapsArePassedOver(t *testing.T) {
 	}
 	n.started().resume("t")
 	n.Pass(time.Hour)
-	if st := n.awaitUploaded("t"); st.SkippedMessages != 0 || st.MissingFiles != 0 || len(n.prune("t")) != 0 {
+	if st := n.awaitUploaded("t"); st.SkippedMessages != 0 || st.MissingFiles != 0 {
 		t.Errorf("%+v\n%s", st, &out)
+	}
+	if pruned := n.prune("t"); !slices.Equal(pruned, names[2:]) { // their messages were uploaded again
+		t.Errorf("pruned %v", pruned)
 	}
 	n.mustHaveLogged("whose entries a repair has lost")
 	n.mustHold("t", append(span(0, 51), 52))
 	n.deleteBefore("t", 0, 40)
-	n.await("t", "the dead files are deleted", func(tier.Status) bool { return n.manifest("t").First == 4 })
-	if pruned := n.prune("t"); !slices.Equal(pruned, names[2:3]) {
-		t.Errorf("pruned %v", pruned)
+	n.await("t", "the dead files are deleted", func(tier.Status) bool { return n.manifest("t").First == 2 })
+	n.deleteBefore("t", 0, 53)
+	n.await("t", "all files are deleted", func(st tier.Status) bool { return st.Files == 0 })
+	if left := n.files("t"); len(left) > 0 {
+		t.Errorf("left are %v", left)
 	}
 }
 

@@ -162,7 +162,6 @@ func TestBackupsCarryOnlyTheLocalPart(t *testing.T) {
 		t.Fatalf("a backup copies %d bytes and a restore fetches %d, of at most %d: %+v, %v",
 			copied, fetched, localBytesMax, r, err)
 	}
-	t.Logf("a backup copies %d bytes and a restore fetches %d, of at most %d", copied, fetched, localBytesMax)
 	restored := servertest.New(t, oneLoop)
 	restored.SetDisk(disk)
 	restored.Start()
@@ -197,8 +196,8 @@ func TestANewNodeGetsOnlyTheLocalPart(t *testing.T) {
 	c.Nodes = append(c.Nodes, fourth)
 	c.awaitOffset("t", len(h.ends)*messagesPerHandFile-1, fourth)
 	sent := c.SentTo(fourth)
-	if t.Logf("%d bytes were sent, of at most %d", sent, localBytesMax); sent > localBytesMax {
-		t.Fail()
+	if sent > localBytesMax {
+		t.Errorf("%d bytes were sent, want at most %d", sent, localBytesMax)
 	}
 	c.powerCut(fourth)
 	c.Start(fourth)
@@ -318,7 +317,8 @@ func TestASegmentWaitsForItsEviction(t *testing.T) {
 			if isKept() != (localMs > 0) {
 				t.Errorf("the dead half is kept: %v", isKept())
 			}
-			if passDays(s.Pass); isKept() {
+			passDays(s.Pass)
+			if isKept() {
 				t.Error("it waits for ever for an eviction that does not come")
 			}
 		})

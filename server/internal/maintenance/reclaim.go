@@ -356,8 +356,8 @@ func (r *reclaimer) heldBytesMax() int64 {
 	return int64(min(free, math.MaxInt64) / heldSpaceDivisor)
 }
 
-// firstExpiring is a partition's floor or local floor, or what takes its place for keys and durable streams. It only decides what is
-// left for later, so the list need not be usable.
+// firstExpiring is a partition's floor or local floor, or what takes its place for keys and durable streams.
+// It only decides what is left for later, so the list need not be usable.
 func (r *reclaimer) firstExpiring(s record.Stream) uint64 {
 	if r.keys != nil && engine.IsInternal(s) {
 		return r.keys.FirstExpiring(s)
