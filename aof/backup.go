@@ -28,6 +28,10 @@ type Contents struct {
 	// Incomplete says that the pieces are known not to make a whole state: a file is missing or could not be opened, or
 	// the files rely on frames that have yet to come from another node. Other damage shows only in a piece's checksums.
 	Incomplete bool `json:"incomplete,omitempty"`
+
+	// Evicted counts the messages that the pieces need not hold, because a tier store has them. The log does not know
+	// that, so its owner fills it in.
+	Evicted uint64 `json:"evicted_messages,omitempty"`
 }
 
 // Piece is a checkpoint, or a segment up to the end of its last included frame. Those bytes never change, even in the

@@ -124,6 +124,7 @@ func (o *Offline) Contents(context.Context) (*aof.Contents, error) {
 	c, err := o.log.Contents(o.committed)
 	if err == nil {
 		c.Incomplete = c.Incomplete || o.missing != ""
+		c.Evicted = o.state.EvictedMessages()
 	}
 	return c, err
 }

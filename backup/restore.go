@@ -51,6 +51,7 @@ type Restored struct {
 	Index    uint64
 	TimeMs   uint64
 	Topics   int
+	Evicted  uint64 // messages beyond those of Messages, which only the tier store has
 	Messages uint64
 	Keys     int64
 }
@@ -253,6 +254,7 @@ func (r *Restored) replay(fsys aof.FS, dir string, index, intact uint64) (err er
 	r.Index = index
 	r.TimeMs = o.log.LastTimeMs()
 	r.Keys = o.state.KVKeys()
+	r.Evicted = o.state.EvictedMessages()
 	r.Topics = len(o.state.Topics())
 	for p := range engine.SealedPartitions(o.state.AllTopics()) {
 		for _, g := range p.Except(nil) { // all but its gaps

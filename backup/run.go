@@ -32,6 +32,8 @@ type Result struct {
 	Fetched, Kept           int   // files; one that grew was fetched
 	FetchedBytes, KeptBytes int64 // that were copied; that were there
 	Removed                 int   // files that no point needs any more
+
+	Evicted uint64 // messages that the tier store has in the backup's place
 }
 
 // Options of a run.
@@ -127,6 +129,7 @@ func (r *copyJob) copy() error {
 		if err := r.assessLoss(c); err != nil {
 			return err
 		}
+		r.result.Evicted = c.Evicted
 		return r.finish(c)
 	}
 	return errors.New("files are rewritten or dropped faster than they can be copied")

@@ -80,6 +80,9 @@ func restoreAndOpen(o *Options, a *archive.Archive, open, undo func() error) err
 		return fmt.Errorf("restore-if-empty: %w", err)
 	}
 	o.Logger.Info("restored", "from", b.To, "index", r.Index, "written", backup.ShowTime(r.TimeMs))
+	if r.Evicted > 0 {
+		o.Logger.Info("evicted messages were not in the backup, and are read from --tier-to", "messages", r.Evicted)
+	}
 	return nil
 }
 

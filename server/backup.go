@@ -16,6 +16,7 @@ func (st *store) contents() (*aof.Contents, error) {
 	c, err := st.log.Contents(st.committed())
 	if err == nil {
 		c.Incomplete = c.Incomplete || st.incomplete
+		c.Evicted = st.engine.EvictedMessages()
 	}
 	return c, err
 }

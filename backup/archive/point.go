@@ -58,7 +58,7 @@ func (w *Writer) tryPoint(ctx context.Context, c *aof.Contents, withDamage bool)
 	}
 	began := w.uploadBeganAt
 	s := step{Index: c.Index, TimeMs: c.TimeMs}
-	s.Point = &point{Log: c.Log, WholeFrom: c.WholeFrom, Incomplete: c.Incomplete}
+	s.Point = &point{Log: c.Log, WholeFrom: c.WholeFrom, Incomplete: c.Incomplete, Evicted: c.Evicted}
 	if s.Files, err = w.uploadFiles(ctx, c, withDamage); err != nil {
 		return err
 	}

@@ -310,7 +310,7 @@ func (s *Source) indexAt(ctx context.Context, ms uint64) (*uint64, error) {
 func (s *Source) Contents(context.Context) (*aof.Contents, error) {
 	c := &aof.Contents{
 		Log: s.Point.Log, Index: s.Index, TimeMs: s.TimeMs, WholeFrom: s.Point.WholeFrom,
-		Incomplete: s.Point.Incomplete, Pieces: make([]aof.Piece, 0, len(s.Files)),
+		Incomplete: s.Point.Incomplete, Evicted: s.Point.Evicted, Pieces: make([]aof.Piece, 0, len(s.Files)),
 	}
 	for i := range s.Files {
 		c.Pieces = append(c.Pieces, s.Files[i].Piece)

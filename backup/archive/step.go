@@ -53,6 +53,7 @@ type point struct {
 	StampMs    uint64 `json:"stamp_ms,omitempty"` // the same moment by the log's time, if that differs
 	WholeFrom  uint64 `json:"whole_from"`
 	Incomplete bool   `json:"incomplete,omitempty"`
+	Evicted    uint64 `json:"evicted_messages,omitempty"`
 }
 
 // file is a piece of the log, and where its bytes are.

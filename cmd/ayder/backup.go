@@ -62,6 +62,10 @@ func restoreTool() *dirTool {
 		}
 		_, err = fmt.Printf("restored into %s: index %d, written %s; topics %d, messages %d, keys %d\n",
 			args[1], r.Index, backup.ShowTime(r.TimeMs), r.Topics, r.Messages, r.Keys)
+		if r.Evicted > 0 {
+			fmt.Fprintf(os.Stderr, "ayder: %d more messages were evicted, and are not in the restored directory: "+
+				"start the server with the original's --tier-to to read them\n", r.Evicted)
+		}
 		return statusOf(r.OK()), errors.Join(err, r.Print(os.Stdout))
 	}
 	return t

@@ -24,7 +24,7 @@ var backupCommands = []command{
 	{
 		name: "backup", args: "DEST", count: [2]int{1, 1}, build: backupRun, nodes: true, notes: backupSizes + "\n",
 		help: "Back up a server's log into a directory; " +
-			"later runs copy only what is new (rocket topics are not included)",
+			"later runs copy only what is new (rocket topics and evicted messages are not included)",
 	},
 }
 
@@ -68,15 +68,23 @@ func backupRun(f *pflag.FlagSet) func(*session, []string) error {
 		damage := s.Out
 		if s.output == "json" {
 			damage = s.Err
-			err = json.NewEncoder(s.Out).Encode(map[string]any{
+			answer := map[string]any{
 				"ok": r.OK(), "index": r.Point.Index, "ts_ms": r.Point.TimeMs, "removed": r.Removed,
 				"fetched": r.Fetched, "fetched_bytes": r.FetchedBytes, "kept": r.Kept, "kept_bytes": r.KeptBytes,
-			})
+			}
+			if r.Evicted > 0 {
+				answer["evicted_messages"] = r.Evicted
+			}
+			err = json.NewEncoder(s.Out).Encode(answer)
 		} else {
 			_, err = fmt.Fprintf(s.Out, "index %d, written %s: fetched %d files, %d bytes; kept %d files, %d bytes; "+
 				"removed %d files\n", r.Point.Index, backup.ShowTime(r.Point.TimeMs),
 				r.Fetched, r.FetchedBytes, r.Kept, r.KeptBytes, r.Removed)
 			s.explain(backupSizes)
+		}
+		if r.Evicted > 0 {
+			fmt.Fprintf(s.Err, "ayder: this backup leaves out %d evicted messages of tiered topics: "+
+				"a restored server reads them from the store of --tier-to\n", r.Evicted)
 		}
 		if !r.OK() {
 			return errors.Join(errIncomplete, err, r.Print(damage))
