@@ -49,6 +49,10 @@ info:
     old messages makes no room. A large response may wait for memory, and gets 503 after 10 seconds; a list, a description, a
     query or a forwarded read after a minute.
 
+    A tiered topic's evicted messages are read from its store. If that fails or is slow, any call that reads them gets 503
+    `tier_unavailable` with `Retry-After`, and can be repeated: consuming, polling, feeds, searches, queries, taking jobs, links
+    and seeking by time. A missing or damaged file gives 500 `storage_damaged`, with its name and offsets. Neither skips a message.
+
     On a full disk, these get 507 `disk_full`: producing to sealed topics, writing keys, and creating topics, partitions, schemas or
     pipelines. Deletions, commits, group membership, changes to queue groups, and taking and settling a few jobs at a time go on,
     but the last free space is kept for deletions.
@@ -2399,6 +2403,7 @@ paths:
                             messages: {type: integer, format: int64, description: in all partitions}
                             appended: {type: integer, format: int64, description: the sum of all `next_offset`s; retention does not reduce it}
                             bytes: {type: integer, format: int64, description: 'their size as encoded in the log, before compression'}
+                            evicted_bytes: {type: integer, format: int64, description: 'the part of `bytes` that is only in the tier store; absent if none'}
                   count: {type: integer, format: int64}
                   total: {type: integer, format: int64, description: 'the count across all pages; only with `search`, `sort` or `offset`'}
                   truncated: {type: boolean, description: 'there are more: pass the last name as `after`'}
@@ -2440,6 +2445,8 @@ paths:
                             next_offset: {type: integer, format: int64}
                             messages: {type: integer, format: int64}
                             bytes: {type: integer, format: int64, description: 'as encoded in the log, before compression'}
+                            evicted_bytes: {type: integer, format: int64, description: 'the part of `bytes` that is only in the tier store; absent if none'}
+                            local_offset: {type: integer, format: int64, description: 'the first offset on disk; absent if that is `earliest_offset`'}
                             offset_at_time: {type: integer, format: int64, description: 'the first message whose time is at least `from_ts_ms`, else `next_offset`'}
                             retention:
                               type: object
@@ -2619,7 +2626,9 @@ paths:
       operationId: deleteTier
       tags: [topics]
       summary: Stop uploading a topic, or remove a pattern's tiering
-      description: The files stay until their messages are deleted. A topic that a pattern matches is left out of all patterns from now on.
+      description: |
+        The files stay until their messages are deleted. A topic that a pattern matches is left out of all patterns from now on.
+        A topic that has evicted messages gets 409 `tier_conflict`, and so does the only pattern that tiers one.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topicOrPattern'
@@ -2648,7 +2657,7 @@ paths:
       operationId: pruneTier
       tags: [topics]
       summary: Delete the files in a topic's folder that its log does not know
-      description: A restore leaves such files. Only names like the server's own are deleted. The token must have no prefix. If the store fails, it gets 503 `tier_unavailable`, and is safe to repeat.
+      description: A restore leaves such files. Only names like the server's own are deleted, and none while the topic has lost files (409 `tier_conflict`). The token must have no prefix. If the store fails, it gets 503 `tier_unavailable`, and is safe to repeat.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topicOrPattern'
@@ -2656,7 +2665,7 @@ paths:
       responses:
         '200':
           description: Deleted
-          content: {application/json: {schema: {type: object, required: [ok, deleted], properties: {ok: {type: boolean, x-const: true}, deleted: {type: array, items: {type: string}, description: the names of the files}}}}}
+          content: {application/json: {schema: {type: object, required: [ok, deleted], properties: {ok: {type: boolean, x-const: true}, deleted: {type: array, items: {type: string}, description: the names of the files}, warning: {type: string, description: they may have been another server's only copy}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/delete-before:
@@ -3555,6 +3564,7 @@ paths:
                             no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup,
                             backup_upkeep, lagging, disk_low, memory_full, stream_memory, connection_limit, idempotency, overloaded, elections, slow, certificate, tokens, reload, clock, runner, pipeline, repeated_commit,
                             pipeline_loss, pipeline_memory, pipeline_rights, pipeline_dead_letters, tier_no_store, tier_failing, tier_paused, tier_late, tier_at_risk, tier_loss, tier_missing, tier_unknown,
+                            tier_damage, tier_reads_failing, tier_unreachable, tier_eviction_held,
                             link, hand_over, group_full, group_loss, writes_refused, group_at_risk, group_unread, shared_groups, example_token, restored, edge, move, mixed_versions or unchecked. Later versions may add some.
                         severity: {type: string, enum: [critical, warning, notice]}
                         node_id: {type: string, description: absent for the cluster as a whole}
@@ -4100,6 +4110,12 @@ components:
         pattern: {type: string, description: "by which it is tiered, if that lies within the token's names"}
         location: {type: string, description: 'its folder, once it has one; only for `admin` without a prefix'}
         upload_ms: {type: integer, format: int64}
+        local_ms: {type: integer, format: int64, description: absent without a limit}
+        local_bytes: {type: integer, format: int64, description: absent without a limit}
+        local_size_bytes: {type: integer, format: int64, description: 'of its messages on disk, before compression'}
+        evicted_bytes: {type: integer, format: int64, description: 'of those that are only in the store, before compression'}
+        evicted: {type: boolean, description: 'it has evicted messages, so its tiering cannot be turned off'}
+        eviction_held: {type: string, description: 'why an eviction that is due does not happen; in detail only for `admin` without a prefix'}
         files: {type: integer, format: int64}
         bytes: {type: integer, format: int64, description: of the files as they were first uploaded}
         last_upload_ms: {type: integer, format: int64, description: absent if this leader has made none}
@@ -4111,14 +4127,17 @@ components:
         skipped_messages: {type: integer, format: int64, description: that were deleted before their upload}
         skipped_at_ms: {type: integer, format: int64, description: when that last happened under this leader}
         missing_files: {type: integer, format: int64, description: 'that the store has lost or damaged, by the last listing'}
+        lost_files: {type: integer, format: int64, description: those of them that were the only copy of their messages}
         missing:
           type: array
-          description: the first ten
+          description: 'the first ten, beginning with the lost ones'
           items:
             type: object
             required: [name, offsets]
             properties:
               name: {type: string}
+              problem: {enum: [missing, damaged, archived]}
+              only_copy: {type: boolean, description: 'its messages are evicted, so reading them fails'}
               offsets: {type: array, items: {type: object, required: [partition, first_offset, next_offset], properties: {partition: {type: integer, format: int64}, first_offset: {type: integer, format: int64}, next_offset: {type: integer, format: int64}}}}
         unknown_files: {type: integer, format: int64, description: 'in its folder that the log does not know, by the last listing'}
         unknown: {type: array, items: {type: string}, description: the first ten}
@@ -4129,6 +4148,7 @@ components:
             required: [partition, uploaded_offset, next_offset]
             properties:
               partition: {type: integer, format: int64}
+              local_offset: {type: integer, format: int64, description: the messages from here on are on disk}
               uploaded_offset: {type: integer, format: int64, description: 'the messages below it are uploaded, or were deleted'}
               next_offset: {type: integer, format: int64}
     RunnerStatus:
@@ -4362,6 +4382,7 @@ components:
         time_ms: {type: integer, format: int64, description: when that was written}
         whole_from: {type: integer, format: int64, description: the files hold everything that was live at this index or any later one}
         incomplete: {type: boolean, description: present if the server found messages missing at its start}
+        evicted_messages: {type: integer, format: int64, description: 'that only the tier store has, so that the files need not hold them; absent if none'}
         pieces: {type: array, items: {$ref: '#/components/schemas/BackupPiece'}}
     BackupPiece:
       type: object

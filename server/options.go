@@ -219,7 +219,7 @@ func (s *Server) apiOptions(e *metrics.Exposition) api.Options {
 		Options: plain.Options{
 			Exposition: e, Backup: s.store, Storage: s.store, Self: s.self, Observe: s.observe,
 			CommitIsLast: c.CommitIs == "last", DevMode: c.DevMode(), Push: s.secrets.push, Links: s.secrets.links,
-			Tiers:  s.store.tiers,
+			Tiers: s.store.tiers, TierReads: s.store.remote.Stats,
 			Router: s.secrets.router, Erase: s.store.erase, Edges: s.secrets.edges,
 			Problems: s.problems, Host: s.checkHost, Peers: s.newPeers(), AtomicCommitIsLast: c.AtomicCommitIsLast,
 			CheckDirectory: s.store.log.CheckDirectory,

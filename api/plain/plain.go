@@ -27,6 +27,7 @@ import (
 	"ayder/link/edges"
 	"ayder/push"
 	"ayder/tier"
+	"ayder/tier/remote"
 )
 
 // Handler serves one call. What it returns is the body of a 200 answer, unless it is a Response.
@@ -45,6 +46,7 @@ type Options struct {
 	Push         *push.Service
 	Links        *link.Service
 	Tiers        *tier.Service
+	TierReads    func() remote.Stats    // does not block; may be nil
 	Edges        *edges.Table           // may be nil
 	Router       *routing.Router        // nil: this cluster has all names
 	Erase        func() (Erased, error) // blocks

@@ -3,6 +3,7 @@ package plain
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"ayder/broker"
@@ -11,21 +12,88 @@ import (
 	"ayder/tier"
 )
 
-const adviceTierFailing = "remove the cause; the leader tries again by itself, but retention does not wait for it"
+const (
+	adviceTierFailing = "remove the cause; the leader tries again by itself, but retention does not wait for it"
+	adviceTierDamage  = "put the file back, from the bucket's older versions or its archive; if it is gone for good, " +
+		"move readers past these offsets (ayder group reset), or delete up to them (ayder topic delete-before)"
+)
 
 // addTiers reports a cause that all topics share only once. A tenant sees it in each of its own topics instead.
 func (r *Request) addTiers(l *health.List) {
 	b := r.Server.Broker
 	leads := b.Status().Role == raftlog.RoleLeader
-	if !b.Engine().TiersInUse() || (!leads && r.Server.Tiers.HasStore()) {
+	if !b.Engine().TiersInUse() {
+		return
+	}
+	if !r.HasPrefix() {
+		r.addTierAccess(l)
+	}
+	if !leads && r.Server.Tiers.HasStore() {
+		r.addDamagedReads(l, nil)
 		return
 	}
 	topics := r.tiers()
+	r.addDamagedReads(l, topics)
 	explained := !r.HasPrefix() && r.addTierStore(l, topics)
 	for i := 0; leads && i < len(topics); i++ {
 		addTierUploads(l, &topics[i], explained)
 		addTierLosses(l, &topics[i], b.WallMs())
 		addTierFiles(l, &topics[i])
+	}
+}
+
+// addTierAccess says why this node cannot read the store, which every node must for evicted messages.
+func (r *Request) addTierAccess(l *health.List) {
+	tiers := r.Server.Tiers
+	shown := func(reason string) string {
+		if !r.administersAll() {
+			return hiddenTierFailure
+		}
+		return reason
+	}
+	if !tiers.HasStore() {
+		if n := r.Server.Broker.Engine().EvictedMessages(); n > 0 {
+			l.Add(health.Problem{
+				Kind:   health.TierReadsFailing,
+				Reason: fmt.Sprintf("it has no --tier-to, so it cannot read the %d evicted messages", n),
+				Advice: "restart it with the --tier-to under which they were evicted",
+			})
+		}
+		return
+	}
+	if reason := r.tierReads().Failing; reason != "" {
+		l.Add(health.Problem{
+			Kind: health.TierReadsFailing, Reason: "it cannot read evicted messages: " + shown(reason),
+			Advice: "check the store, and this node's --tier-to and credentials; readers skip nothing meanwhile",
+		})
+	}
+	if reason := tiers.StoreProblem(); reason != "" {
+		l.Add(health.Problem{
+			Kind: health.TierUnreachable, Reason: "it could not serve evicted messages: " + shown(reason),
+			Advice: "give every node the same --tier-to and credentials; a directory must be one that they all share",
+		})
+	}
+}
+
+// addDamagedReads has what readers on this node have met, which the leader's listing may not find for a day. It has one
+// problem for a topic, and none if the topic's status reports lost files.
+func (r *Request) addDamagedReads(l *health.List, topics []tier.Status) {
+	reported := map[string]bool{}
+	for _, s := range topics {
+		if s.LostFiles > 0 {
+			reported[s.Topic] = true
+		}
+	}
+	for _, d := range r.tierReads().Damaged {
+		t := r.Server.Broker.Engine().TopicByID(d.Topic)
+		if t == nil || !r.CanAccess(t.Name()) || reported[t.Name()] {
+			continue
+		}
+		reported[t.Name()] = true
+		offsets := tier.OffsetRange{Partition: d.Partition, FirstOffset: d.First, NextOffset: d.Next}
+		addTierProblem(l, health.TierDamage, &tier.Status{Topic: t.Name()},
+			fmt.Sprintf("has evicted messages that cannot be read: %v, in %s: %s", offsets, d.Name, d.Reason),
+			adviceTierDamage)
 	}
 }
 
@@ -72,7 +140,7 @@ func addTierProblem(l *health.List, kind health.Kind, s *tier.Status, what, advi
 	l.Add(health.Problem{Kind: kind, Subject: s.Topic, Reason: topic + s.Topic + " " + what, Advice: advice})
 }
 
-// addTierUploads gives one reason why a topic is not uploaded.
+// addTierUploads gives one reason why a topic is not uploaded, or not evicted.
 func addTierUploads(l *health.List, s *tier.Status, explained bool) {
 	switch {
 	case s.State == tier.StatePaused:
@@ -81,6 +149,9 @@ func addTierUploads(l *health.List, s *tier.Status, explained bool) {
 	case explained:
 	case s.State == tier.StateFailing:
 		addTierProblem(l, health.TierFailing, s, "cannot be tiered at present: "+s.Reason, adviceTierFailing)
+	case s.EvictionHeld != "":
+		addTierProblem(l, health.TierEvictionHeld, s, "keeps more on disk than its limit: "+s.EvictionHeld,
+			"remove the cause, and the leader evicts by itself; until then, watch the free space")
 	case s.Late:
 		waited := (time.Duration(s.LagMs) * time.Millisecond).Round(time.Second)
 		addTierProblem(l, health.TierLate, s,
@@ -104,8 +175,21 @@ func addTierLosses(l *health.List, s *tier.Status, nowMs uint64) {
 }
 
 func addTierFiles(l *health.List, s *tier.Status) {
-	if len(s.Missing) > 0 && s.State != tier.StatePaused { // then they are probably in another store
-		which := fmt.Sprintf("%d, such as %s", s.MissingFiles, s.Missing[0].Name)
+	if s.LostFiles > 0 && len(s.Missing) > 0 { // the lost ones come first
+		advice := adviceTierDamage
+		if s.State == tier.StatePaused {
+			advice = "first check that --tier-to is where they were uploaded; if so, " + advice
+		}
+		addTierProblem(l, health.TierDamage, s,
+			fmt.Sprintf("has lost files that were the only copy of their messages: %d; %s", s.LostFiles,
+				describeLostFile(s.Missing[0])),
+			advice)
+	}
+	if s.MissingFiles > s.LostFiles && s.State != tier.StatePaused { // if paused, they are probably in another store
+		which := fmt.Sprint(s.MissingFiles - s.LostFiles)
+		if i := slices.IndexFunc(s.Missing, func(f tier.MissingFile) bool { return !f.OnlyCopy }); i >= 0 {
+			which += ", such as " + s.Missing[i].Name
+		}
 		addTierProblem(l, health.TierMissing, s, "has files that the store has lost or damaged: "+which,
 			"the leader uploads them again; find out what has removed them, such as a lifecycle rule")
 	}
@@ -114,4 +198,18 @@ func addTierFiles(l *health.List, s *tier.Status) {
 		addTierProblem(l, health.TierUnknown, s, "has files in its folder that the log does not know: "+which,
 			"queries read them too; copy away what you need of them, then: ayder topic tier "+s.Topic+" --prune")
 	}
+}
+
+// rangesShown keeps a problem to a few lines, however many partitions a file has.
+const rangesShown = 3
+
+func describeLostFile(f tier.MissingFile) string {
+	var ranges []string
+	for _, r := range f.Offsets[:min(len(f.Offsets), rangesShown)] {
+		ranges = append(ranges, r.String())
+	}
+	if len(f.Offsets) > rangesShown {
+		ranges = append(ranges, "and others that ayder topic tier --status lists")
+	}
+	return fmt.Sprintf("%s is %s, with %s", f.Name, f.Problem, strings.Join(ranges, ", "))
 }

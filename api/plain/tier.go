@@ -12,6 +12,7 @@ import (
 	"ayder/internal/metrics"
 	"ayder/raftlog"
 	"ayder/tier"
+	"ayder/tier/remote"
 )
 
 // hiddenTierFailure stands for an error that may name the bucket.
@@ -117,12 +118,14 @@ func PruneTier(r *Request) (any, error) {
 	type answer struct {
 		OK      ok       `json:"ok"`
 		Deleted []string `json:"deleted"`
+		Warning string   `json:"warning,omitempty"`
 	}
 	if err := r.optionalBody(&struct{}{}); err != nil {
 		return nil, err
 	}
+	warning := r.Server.Tiers.PruneWarning(r.Call, r.Path["topic"])
 	files, err := r.Server.Tiers.Prune(r.Call, r.Path["topic"])
-	return answer{Deleted: append([]string{}, files...)}, err
+	return answer{Deleted: append([]string{}, files...), Warning: warning}, err
 }
 
 // DescribeTier shows how far a topic is uploaded.
@@ -192,6 +195,9 @@ func (r *Request) limitTierStatus(s *tier.Status) {
 	if s.State == tier.StateFailing {
 		s.Reason = hiddenTierFailure
 	}
+	if s.EvictionHeld != "" {
+		s.EvictionHeld = hiddenTierFailure
+	}
 }
 
 // visiblePattern is empty for a glob that reaches beyond the token's names, because its exclusions may name others.
@@ -227,8 +233,26 @@ func tieredOf(e *engine.Engine, t *engine.Topic) *bool {
 	return nil
 }
 
+func (r *Request) tierReads() remote.Stats {
+	if r.Server.TierReads == nil {
+		return remote.Stats{}
+	}
+	return r.Server.TierReads()
+}
+
 func observeTiers(r *Request, s *metrics.Sample) {
-	if b := r.Server.Broker; !b.Engine().TiersInUse() || b.Status().Role != raftlog.RoleLeader {
+	b := r.Server.Broker
+	if !b.Engine().TiersInUse() {
+		return
+	}
+	if !r.HasPrefix() {
+		is := r.tierReads()
+		s.TierReads = &metrics.TierReads{
+			Requests: is.Requests, Bytes: is.Bytes, Failures: is.Failures, Hits: is.Hits, Misses: is.Misses,
+			Damaged: is.DamagedReads, Waiting: is.Waiting,
+		}
+	}
+	if b.Status().Role != raftlog.RoleLeader {
 		return
 	}
 	t := &metrics.Tiering{ByState: map[string]int{}}
@@ -238,12 +262,13 @@ func observeTiers(r *Request, s *metrics.Sample) {
 		t.Files += is.Files
 		t.Bytes += is.Bytes
 		topic := metrics.TieredTopic{
-			Topic: is.Topic, Late: is.Late,
+			Topic: is.Topic, Late: is.Late, EvictionHeld: is.EvictionHeld != "",
 			LagMessages: is.LagMessages, LagMs: is.LagMs, Skipped: is.SkippedMessages, Bytes: is.Bytes,
+			LocalBytes: is.StoredLocalBytes, EvictedBytes: is.EvictedBytes, LostFiles: is.LostFiles,
 		}
 		switch {
 		case is.Deleted || is.State == tier.StateUnsupported: // a new topic may have the name of a deleted one
-		case is.Late || is.SkippedMessages > 0:
+		case is.Late || is.SkippedMessages > 0 || topic.EvictionHeld || is.LostFiles > 0:
 			troubled = append(troubled, topic)
 		default:
 			others = append(others, topic)

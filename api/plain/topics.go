@@ -118,6 +118,7 @@ type topicSummary struct {
 	Messages uint64 `json:"messages"`
 	Appended uint64 `json:"appended"`
 	Bytes    uint64 `json:"bytes"`
+	Evicted  uint64 `json:"evicted_bytes,omitempty"`
 }
 
 func summarizeTopic(t *engine.Topic) topicSummary {
@@ -160,6 +161,9 @@ func ListTopics(r *Request) (any, error) {
 		}
 	}
 	topics, end := list.page()
+	if err := r.addEvictedBytes(topics); err != nil {
+		return nil, err
+	}
 	return withItems(r, answer{Topics: []topicSummary{}, pageEnd: end, role: r.role()}, topics)
 }
 
@@ -174,6 +178,7 @@ func DescribeTopic(r *Request) (any, error) {
 		Retention policy  `json:"retention"`
 		Own       policy  `json:"own_retention,omitzero"`
 		AtTime    *uint64 `json:"offset_at_time,omitempty"`
+		evictedPart
 	}
 	type answer struct {
 		OK ok `json:"ok"`
@@ -200,10 +205,14 @@ func DescribeTopic(r *Request) (any, error) {
 	a := answer{topicSettings: settingsOf(t), Default: policy(r.Server.Broker.Engine().DefaultPolicy()), role: r.role()}
 	a.ByPattern = policy(r.Server.Broker.Engine().PolicyByPattern(t.Name()))
 	a.Tiered = tieredOf(r.Server.Broker.Engine(), t)
+	evicted, err := r.evictedParts(t)
+	if err != nil {
+		return nil, err
+	}
 	for i := range t.Partitions() {
 		s, retention := t.Partition(i).Stats(), r.Server.Broker.Engine().Retention(t, i)
 		own := policy(t.PartitionPolicy(i))
-		p := partition{i, s.Floor, s.Next, s.Next - s.Floor, s.Bytes, policy(retention), own, nil}
+		p := partition{i, s.Floor, s.Next, s.Next - s.Floor, s.Bytes, policy(retention), own, nil, evicted[t.Partition(i)]}
 		if offset, found := atTime[t.Partition(i)]; found {
 			p.AtTime = new(max(offset, s.Floor))
 		}

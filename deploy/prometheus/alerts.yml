@@ -85,6 +85,21 @@ groups:
           summary: "Messages of {{ $labels.topic }} were deleted before their upload"
           description: The files lack them for good. Keep messages longer, or find out with ayder doctor why uploads were late.
 
+      - alert: AyderTieringLostFiles
+        expr: max by (member_of, topic) (ayder_tier_lost_files) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Evicted messages of {{ $labels.topic }} cannot be read"
+          description: Their only copy is missing, damaged or archived. The command ayder doctor names the file; put it back from the bucket's older versions.
+
+      - alert: AyderTieringEvictionHeld
+        expr: max by (member_of, topic) (ayder_tier_eviction_held) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.topic }} keeps more on disk than its limit"
+          description: The disk fills meanwhile. The command ayder doctor gives the reason.
+
       - alert: AyderReplicaLags
         expr: ramforge_ha_lag > 10000
         for: 1m
@@ -124,7 +139,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} is nearly full, or will be within four hours"
-          description: Set or tighten retention (POST /broker/retention). On a full disk, writes get 507 and nothing is lost.
+          description: Set or tighten retention (POST /broker/retention), or keep less of a tiered topic on disk (ayder topic tier --local). On a full disk, writes get 507 and nothing is lost.
 
       - alert: AyderMemoryFull
         expr: ayder_memory_full == 1

@@ -307,11 +307,11 @@ tests:
           - exp_labels: {severity: warning, instance: small}
             exp_annotations:
               summary: The disk of small is nearly full, or will be within four hours
-              description: Set or tighten retention (POST /broker/retention). On a full disk, writes get 507 and nothing is lost.
+              description: Set or tighten retention (POST /broker/retention), or keep less of a tiered topic on disk (ayder topic tier --local). On a full disk, writes get 507 and nothing is lost.
           - exp_labels: {severity: warning, instance: falling}
             exp_annotations:
               summary: The disk of falling is nearly full, or will be within four hours
-              description: Set or tighten retention (POST /broker/retention). On a full disk, writes get 507 and nothing is lost.
+              description: Set or tighten retention (POST /broker/retention), or keep less of a tiered topic on disk (ayder topic tier --local). On a full disk, writes get 507 and nothing is lost.
 
   - name: slow, and failing
     interval: 15s
@@ -477,6 +477,29 @@ tests:
               summary: Messages of orders were deleted before their upload
               description: The files lack them for good. Keep messages longer, or find out with ayder doctor why uploads were late.
       - {eval_time: 90m, alertname: AyderTieringSkippedMessages, exp_alerts: []}
+
+  - name: a file of evicted messages is lost, and eviction is held up
+    interval: 1m
+    input_series:
+      - {series: 'ayder_tier_lost_files{instance="a",topic="orders"}', values: '1x30'}
+      - {series: 'ayder_tier_lost_files{instance="a",topic="clicks"}', values: '0x30'}
+      - {series: 'ayder_tier_eviction_held{instance="a",topic="orders"}', values: '1x30'}
+      - {series: 'ayder_tier_eviction_held{instance="a",topic="clicks"}', values: '0x30'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: AyderTieringLostFiles
+        exp_alerts:
+          - exp_labels: {severity: critical, topic: orders}
+            exp_annotations:
+              summary: Evicted messages of orders cannot be read
+              description: Their only copy is missing, damaged or archived. The command ayder doctor names the file; put it back from the bucket's older versions.
+      - eval_time: 20m
+        alertname: AyderTieringEvictionHeld
+        exp_alerts:
+          - exp_labels: {severity: warning, topic: orders}
+            exp_annotations:
+              summary: orders keeps more on disk than its limit
+              description: The disk fills meanwhile. The command ayder doctor gives the reason.
 
   - name: full memory
     interval: 1m

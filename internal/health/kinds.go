@@ -71,6 +71,11 @@ const (
 	TierLoss    Kind = "tier_loss"
 	TierMissing Kind = "tier_missing"
 	TierUnknown Kind = "tier_unknown"
+
+	TierDamage       Kind = "tier_damage"
+	TierReadsFailing Kind = "tier_reads_failing"
+	TierUnreachable  Kind = "tier_unreachable"
+	TierEvictionHeld Kind = "tier_eviction_held"
 )
 
 // Scope says whether a kind of problem counts for those who ask only about the nodes.
@@ -106,6 +111,8 @@ var Kinds = []KindInfo{
 	{ConnLimit, Critical, ScopeOther, false},
 	{Routes, Critical, ScopeOther, false},
 	{Backup, Critical, ScopeOther, false},
+	{TierDamage, Critical, ScopeOther, false},
+	{TierReadsFailing, Critical, ScopeOther, false},
 	{BackupUpkeep, Warning, ScopeOther, false},
 	{Lagging, Warning, ScopeNodes, true},
 	{DiskLow, Warning, ScopeNodes, true},
@@ -126,8 +133,10 @@ var Kinds = []KindInfo{
 	{PipelineRights, Warning, ScopeOther, false},
 	{RepeatedCommit, Warning, ScopeOther, false},
 	{TierNoStore, Warning, ScopeOther, false},
+	{TierUnreachable, Warning, ScopeOther, false},
 	{TierFailing, Warning, ScopeOther, false},
 	{TierPaused, Warning, ScopeOther, false},
+	{TierEvictionHeld, Warning, ScopeOther, false},
 	{TierLate, Warning, ScopeOther, false},
 	{TierAtRisk, Warning, ScopeOther, false},
 	{TierLoss, Warning, ScopeOther, false},

@@ -11,7 +11,9 @@ import (
 )
 
 const (
-	makeSpace  = "free some space or reduce retention (ayder topic retention); the node then resumes automatically"
+	freeSpace = "free some space, reduce retention (ayder topic retention), " +
+		"or keep less of a tiered topic on disk (ayder topic tier --local)"
+	makeSpace  = freeSpace + "; the node then resumes automatically"
 	awaitVotes = "an election should finish within seconds; if not, " +
 		"check the nodes' logs and that they can reach each other's raft ports"
 
@@ -98,7 +100,7 @@ func (v *Survey) checkNode(l *List, n *Node) {
 	case !s.DiskFull && s.DiskFree < min(s.DiskSize/diskLowDivisor, diskLowBytes):
 		l.add(DiskLow, n.NodeID,
 			fmt.Sprintf("the disk is nearly full: %d of %d MiB are free", s.DiskFree>>20, s.DiskSize>>20),
-			"free some space or reduce retention (ayder topic retention); a full disk refuses writes")
+			freeSpace+"; a full disk refuses writes")
 	}
 	if s.Damaged > 0 {
 		advice := "stop the server and run ayder repair, with a backup if there is one"

@@ -54,7 +54,8 @@ func fullSample() *Sample {
 		Tiering: &Tiering{
 			Topics: []TieredTopic{{Topic: "t", LagMs: 1500}}, ByState: map[string]int{"running": 1}, Work: &TierWork{},
 		},
-		Backup: &Backup{},
+		TierReads: &TierReads{},
+		Backup:    &Backup{},
 
 		Problems:     &health.List{},
 		Certificates: []Certificate{{"https", time.Unix(1234, 0)}},

@@ -68,9 +68,10 @@ type Sample struct {
 	Network        Network
 	Log            Log
 	Cleaner        Cleaner
-	Push           *Push    // may be nil
-	Backup         *Backup  // likewise
-	Tiering        *Tiering // likewise
+	Push           *Push      // may be nil
+	Backup         *Backup    // likewise
+	Tiering        *Tiering   // likewise
+	TierReads      *TierReads // nil for a tenant, and without tiering
 	Queries        Queries
 	ResponseMemory ResponseMemory
 

@@ -22,12 +22,21 @@ type TierWork struct {
 	Uploads, UploadedBytes, Deleted, Requests, Failures, Evictions, Scrubbed uint64
 }
 
-// TieredTopic is how far a topic has been uploaded.
+// TierReads counts this node's reads of evicted messages.
+type TierReads struct {
+	Requests, Bytes, Failures, Hits, Misses, Damaged uint64
+
+	Waiting int
+}
+
+// TieredTopic is how far a topic has been uploaded and evicted.
 type TieredTopic struct {
 	Topic string
-	Late  bool
 
-	LagMessages, LagMs, Skipped, Bytes uint64
+	Late, EvictionHeld bool
+
+	LagMessages, LagMs, Skipped, Bytes  uint64
+	LocalBytes, EvictedBytes, LostFiles uint64
 }
 
 func tierGauge(name, help string, read func(*Tiering) float64) family {
@@ -46,11 +55,23 @@ func tierCounter(name, help string, read func(*TierWork) uint64) family {
 	})
 }
 
-func perTieredTopic(name, help string, read func(*TieredTopic) float64) family {
-	kind := prometheus.GaugeValue
+func kindByName(name string) prometheus.ValueType {
 	if strings.HasSuffix(name, "_total") {
-		kind = prometheus.CounterValue
+		return prometheus.CounterValue
 	}
+	return prometheus.GaugeValue
+}
+
+func tierReadFamily(name, help string, read func(*TierReads) uint64) family {
+	return labelled("tier_read_"+name, help, func(s *Sample, out *series) {
+		if s.TierReads != nil {
+			out.add(kindByName(name), float64(read(s.TierReads)))
+		}
+	})
+}
+
+func perTieredTopic(name, help string, read func(*TieredTopic) float64) family {
+	kind := kindByName(name)
 	return labelled("tier_"+name, help, func(s *Sample, out *series) {
 		for i := 0; s.Tiering != nil && i < len(s.Tiering.Topics); i++ {
 			out.add(kind, read(&s.Tiering.Topics[i]), s.Tiering.Topics[i].Topic)

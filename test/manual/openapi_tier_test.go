@@ -11,12 +11,13 @@ import (
 func (d *documentTest) tiers() {
 	const path = "/broker/topics/tiered.a/tier"
 	for _, call := range []documentCall{
-		{200, "PUT", "/broker/topics/tiered.*/tier", `{"upload_ms":"1h"}`, ""},
+		{200, "PUT", "/broker/topics/tiered.*/tier", `{"upload_ms":"1h","local_ms":"7d","local_bytes":"1GB"}`, ""},
 		{200, "POST", "/broker/topics/tiered.a/produce?partition=0", "v", ""},
 		{200, "PUT", path, "", ""},
 		{200, "GET", path, "", ""},
 		{200, "PUT", path, `{"upload_ms":10}`, ""},
-		{400, "PUT", path, `{"local_ms":10}`, ""},
+		{200, "PUT", path, `{"local_ms":"7d","local_bytes":"1GB"}`, ""},
+		{400, "PUT", path, `{"local_ms":-1}`, ""},
 	} {
 		d.call(call)
 	}

@@ -62,7 +62,7 @@ var arrows = map[string][]string{
 	},
 	"api/plain": {
 		"api/durable", "api/wire", "broker/...", "engine", "aof", "raftlog", "netpoll", "docs", "push", "link",
-		"link/edges", "tier",
+		"link/edges", "tier", "tier/remote",
 		"internal/auth", "api/internal/console", "internal/metrics", "internal/record", "internal/timing",
 		"internal/budget", "api/proxy", "api/routing", "httpparse", "internal/health", "internal/units",
 		"internal/slow", "internal/warn", "internal/audit", "internal/textfile", "internal/typo", "query/sql",

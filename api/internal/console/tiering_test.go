@@ -28,5 +28,16 @@ func TestTieringInTheConsole(t *testing.T) {
 	p.press("Stop")
 	p.sees("Off: messages are not uploaded.")
 	p.sees(dir + "/orders/")
+
+	s.Connect(t).MustDo(t, "PUT", "/broker/topics/orders/tier", `{"upload_ms":1}`)
+	p.sees("No limit: nothing is evicted.")
+	p.press("Change what stays on disk")
+	p.fill("Keep on disk for (hours)", "0.0001")
+	p.sees("only copy: backups leave them out")
+	p.press("Save")
+	p.sees("only in the store")
+	p.sees("of it local")
+	p.press("Change tiering")
+	p.sees("must stay tiered")
 	p.mustBeClean()
 }

@@ -52,7 +52,8 @@ message. After a lost connection, --follow can repeat what it has printed in the
 `
 
 const sizeNotes = `Sizes and max_bytes count messages before compression, so the disk may hold less. The metric
-ayder_log_disk_bytes has what all topics take there together.
+ayder_log_disk_bytes has what all topics take there together. Sizes include evicted messages, which
+are only in the tier store.
 `
 
 const backupSizes = "Sizes are those of the copy, which has old segments uncompressed, and batches as they are stored."

@@ -43,6 +43,18 @@ type view struct {
 	columns string // members of a row, separated by spaces; that of a moment may lack its _ms
 }
 
+// dropUnused removes the columns that end in a question mark, unless a row has their member.
+func (v *view) dropUnused(objects []object) {
+	var kept []string
+	for column := range strings.FieldsSeq(v.columns) {
+		name, optional := strings.CutSuffix(column, "?")
+		if !optional || slices.ContainsFunc(objects, func(o object) bool { return o[name] != nil }) {
+			kept = append(kept, name)
+		}
+	}
+	v.columns = strings.Join(kept, " ")
+}
+
 type object map[string]json.RawMessage
 
 // show prints the response to a GET: as tables for people, or unchanged for scripts.
@@ -83,7 +95,8 @@ func (s *session) showAnswer(body []byte, views ...view) error {
 	return nil
 }
 
-func (v view) rows(answer object) (rows []string, err error) {
+// rows also drops the unused columns from the view.
+func (v *view) rows(answer object) (rows []string, err error) {
 	var objects []object
 	if v.list == "" {
 		objects = append(objects, answer)
@@ -93,6 +106,7 @@ func (v view) rows(answer object) (rows []string, err error) {
 	} else if ok {
 		err = decode(list, &objects)
 	}
+	v.dropUnused(objects)
 	for _, o := range objects {
 		var cells []string
 		for column := range strings.FieldsSeq(v.columns) {

@@ -44,7 +44,7 @@ var topicCommands = []command{
 	},
 	{
 		name: "topic tier", args: "[TOPIC|PATTERN]", count: [2]int{0, 1}, build: topicTier, notes: tierNotes,
-		help: "Upload a topic's messages to a bucket as Parquet files, or show how that is going",
+		help: "Upload a topic to a bucket as Parquet files, limit how much of it stays on disk, or show how that is going",
 	},
 }
 
@@ -65,11 +65,12 @@ type topic struct {
 		Next      uint64 `json:"next_offset"`
 		Messages  uint64 `json:"messages"`
 		Bytes     uint64 `json:"bytes"`
+		Evicted   uint64 `json:"evicted_bytes"`
 	} `json:"partition_list"`
 }
 
 var topicList = listing{
-	view: view{"topics", "topic partitions mode ttl_ms max_bytes messages bytes"},
+	view: view{"topics", "topic partitions mode ttl_ms max_bytes messages bytes evicted_bytes?"},
 	key:  "topic", whole: true, table: true,
 }.build
 
@@ -135,7 +136,7 @@ func topicDescribe(*pflag.FlagSet) func(*session, []string) error {
 			fmt.Fprintf(s.Out, "It is closed, because it %s.\n", t.Closed)
 		}
 		if t.Tiered != nil {
-			s.describeTier(t.Name)
+			s.describeTier(&t)
 		}
 		var rows []string
 		for _, p := range t.List {

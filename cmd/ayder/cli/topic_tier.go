@@ -26,8 +26,9 @@ After a restore, use --resume only when the original server no longer runs.
 `
 
 var tierViews = []view{
-	{"tiers", "topic state deleted upload_ms files bytes lag_messages lag_ms skipped_messages location reason"},
-	{"patterns", "pattern upload_ms local_ms local_bytes"},
+	{"tiers", "topic state deleted upload_ms local_ms? local_bytes? files bytes evicted_bytes? lag_messages lag_ms " +
+		"skipped_messages location reason"},
+	{"patterns", "pattern upload_ms local_ms? local_bytes?"},
 }
 
 func tierPath(name string) string { return "/broker/topics/" + segment(name) + "/tier" }
@@ -123,18 +124,30 @@ type tierStatus struct {
 	LagMs        int64  `json:"lag_ms"`
 	Skipped      uint64 `json:"skipped_messages"`
 	LastUploadMs int64  `json:"last_upload_ms"`
-	Partitions   []struct {
+
+	LocalMs      int64  `json:"local_ms"`
+	LocalLimit   uint64 `json:"local_bytes"`
+	LocalSize    uint64 `json:"local_size_bytes"`
+	EvictedBytes uint64 `json:"evicted_bytes"`
+	Evicted      bool   `json:"evicted"`
+	EvictionHeld string `json:"eviction_held"`
+
+	Partitions []struct {
+		Local     uint64 `json:"local_offset"`
 		Partition uint32 `json:"partition"`
 		Uploaded  uint64 `json:"uploaded_offset"`
 		Next      uint64 `json:"next_offset"`
 	} `json:"partitions"`
 
 	MissingFiles uint64 `json:"missing_files"`
+	LostFiles    uint64 `json:"lost_files"`
 	UnknownFiles uint64 `json:"unknown_files"`
 	Unknown      []string
 	Missing      []struct {
-		Name    string
-		Offsets []struct {
+		Name     string
+		Problem  string
+		OnlyCopy bool `json:"only_copy"`
+		Offsets  []struct {
 			Partition uint32
 			First     uint64 `json:"first_offset"`
 			Next      uint64 `json:"next_offset"`
@@ -147,6 +160,20 @@ func (t *tierStatus) state() string {
 		return t.State
 	}
 	return t.State + " (" + printable(t.Reason) + ")"
+}
+
+func (t *tierStatus) localLimits() string {
+	var limits []string
+	if t.LocalMs > 0 {
+		limits = append(limits, readableMs(t.LocalMs))
+	}
+	if t.LocalLimit > 0 {
+		limits = append(limits, readableSize(float64(t.LocalLimit)))
+	}
+	if limits == nil {
+		return "no limit"
+	}
+	return "limited to " + strings.Join(limits, " and ")
 }
 
 func (s *session) showTier(name string) error {
@@ -168,10 +195,16 @@ func (s *session) showTier(name string) error {
 	fact(t.LastUploadMs > 0, "Last upload", "%s", time.UnixMilli(t.LastUploadMs).UTC().Format(time.RFC3339))
 	fact(on && t.LagMessages == 0, "Waiting", "nothing")
 	fact(on && t.LagMessages > 0, "Waiting", "%d, the oldest for %s", t.LagMessages, readableMs(t.LagMs))
+	fact(on, "Local", "%s, %s", readableSize(float64(t.LocalSize)), t.localLimits())
+	fact(t.Evicted, "Evicted", "%s, only in the store", readableSize(float64(t.EvictedBytes)))
+	fact(t.EvictionHeld != "", "Eviction", "held up: %s", printable(t.EvictionHeld))
 	fact(t.Skipped > 0, "Skipped", "%d, deleted before their upload", t.Skipped)
-	fact(t.MissingFiles > 0, "Missing", "%d", t.MissingFiles)
+	fact(t.MissingFiles > 0, "Missing", "%d, with %d that the log cannot replace", t.MissingFiles, t.LostFiles)
 	for _, f := range t.Missing {
-		fmt.Fprintf(s.Out, "  %s\n", printable(f.Name))
+		if f.OnlyCopy {
+			f.Problem += ", the only copy"
+		}
+		fmt.Fprintf(s.Out, "  %s (%s)\n", printable(f.Name), printable(f.Problem))
 		for _, r := range f.Offsets {
 			fmt.Fprintf(s.Out, "    partition %d, offsets %d to %d\n", r.Partition, r.First, r.Next-1)
 		}
@@ -185,18 +218,26 @@ func (s *session) showTier(name string) error {
 	}
 	var rows []string
 	for _, p := range t.Partitions {
-		rows = append(rows, fmt.Sprintf("%d\t%d\t%d", p.Partition, p.Uploaded, p.Next))
+		rows = append(rows, fmt.Sprintf("%d\t%d\t%d\t%d", p.Partition, p.Local, p.Uploaded, p.Next))
 	}
-	return s.table("PARTITION\tUPLOADED\tNEXT", rows)
+	return s.table("PARTITION\tLOCAL\tUPLOADED\tNEXT", rows)
 }
 
-// describeTier adds a line to a topic's description. Only the leader knows more than that there is tiering, and the
+// describeTier adds to a topic's description. Only the leader knows more than that there is tiering, and the
 // description must not fail or wait long for want of one.
-func (s *session) describeTier(name string) {
+func (s *session) describeTier(described *topic) {
+	var all, evicted uint64
+	for _, p := range described.List {
+		all, evicted = all+p.Bytes, evicted+p.Evicted
+	}
+	if evicted > 0 {
+		fmt.Fprintf(s.Out, "Size: %s, with %s local and %s only in the tier store\n",
+			readableSize(float64(all)), readableSize(float64(all-min(all, evicted))), readableSize(float64(evicted)))
+	}
 	var t tierStatus
 	ctx, cancel := context.WithTimeout(s.ctx, health.NodeTimeout)
 	defer cancel()
-	if err := s.client.fetch(ctx, getCall(tierPath(name), nil), &t); err != nil {
+	if err := s.client.fetch(ctx, getCall(tierPath(described.Name), nil), &t); err != nil {
 		fmt.Fprintf(s.Out, "Tiering: its state is unknown: %v\n", err)
 		return
 	}

@@ -8,14 +8,14 @@ import { button, crumb, head, linkButton, panel, Tile, tileRow } from './parts.j
 import { useTopic } from './names.js';
 import { groupTable, worstGroups } from './lag.js';
 import { changeRetention, deleteOld, queuesOf, retentionOf } from './retention.js';
-import { changeTiering, Tiering, tieringOf } from './tiering.js';
+import { changeLocal, changeTiering, localOf, Tiering, tieringOf } from './tiering.js';
 import { bytes, count, duration, plural, sum, uncompressed } from './format.js';
 
 export async function showTopic({ main, signal, say }, name) {
   const notice = new Notice(), closed = h('p', { class: 'notice info', hidden: true });
   const tiles = { messages: new Tile('Messages'), size: new Tile('Size'), groups: new Tile('Groups') };
   const partitions = partitionTable(name), groups = groupTable('Groups that read it', 'No group reads this topic.');
-  const told = { partitions: h('p'), retention: h('p'), compaction: h('p'), tiering: h('p') }, tiering = new Tiering();
+  const told = { partitions: h('p'), retention: h('p'), compaction: h('p'), tiering: h('p'), local: h('p') }, tiering = new Tiering();
   // A dialog asks the server before it opens. It gets the signal so that it never opens over another view.
   const change = (dialog) => async () => {
     try {
@@ -28,6 +28,8 @@ export async function showTopic({ main, signal, say }, name) {
     }
   };
   const setting = (title, words, action) => h('div', { class: 'setting' }, h('div', {}, h('h3', {}, title), words), action);
+  const local = setting('On disk', told.local, button('Change what stays on disk', change(changeLocal)));
+  local.hidden = true;
   main.append(crumb('Topics', '#/topics'),
     head(name, linkButton('Messages', address`#/messages/${name}`), linkButton('SQL', address`#/sql/${name}`),
       linkButton('Query', address`#/queries/${name}`), linkButton('Produce', address`#/produce/${name}`)),
@@ -36,7 +38,7 @@ export async function showTopic({ main, signal, say }, name) {
       setting('Partitions', told.partitions, button('Add partitions', change(grow))),
       setting('Retention', told.retention, button('Change retention', change(changeRetention))),
       setting('Compaction', told.compaction, button('Change compaction', change(compact))),
-      setting('Tiering', told.tiering, button('Change tiering', change(changeTiering))),
+      setting('Tiering', told.tiering, button('Change tiering', change(changeTiering))), local,
       setting('Old messages', h('p', {}, 'Delete everything before a time or an offset.'), button('Delete old messages', change(deleteOld), 'danger')),
       setting('The whole topic', h('p', {}, 'Delete it, with its messages and committed offsets.'), button('Delete', change((topic) => remove(topic, signal, say)), 'danger')))),
     tiering.node, panel('Groups that read it', groups.node), panel('Partitions', partitions.node));
@@ -49,7 +51,9 @@ export async function showTopic({ main, signal, say }, name) {
     closed.hidden = !topic.closed;
     text(closed, topic.closed ? `This topic is closed, because it ${topic.closed}.` : '');
     tiles.messages.set(count(sum(list, (p) => p.messages)), `in ${plural(list.length, 'partition')}`);
-    tiles.size.set(bytes(sum(list, (p) => p.bytes)), `before compression · ${topic.mode === 'rocket' ? 'in memory only (rocket)' : 'durable (sealed)'}`);
+    const size = sum(list, (p) => p.bytes), evicted = sum(list, (p) => p.evicted_bytes ?? 0);
+    const kept = topic.mode === 'rocket' ? 'in memory only (rocket)' : 'durable (sealed)';
+    tiles.size.set(bytes(size), `before compression · ${evicted ? `${bytes(Math.max(0, size - evicted))} of it local` : kept}`);
     tiles.groups.set(count(readers.total), readers.total ? `the slowest is ${count(readers.groups[0].lag)} behind` : '');
     text(told.partitions, `Up to ${plural(list.length, 'member')} of a group can share the work.`);
     text(told.retention, retentionOf(topic));
@@ -57,7 +61,9 @@ export async function showTopic({ main, signal, say }, name) {
     text(told.tiering, tieringOf(topic));
     partitions.update(list);
     groups.update(readers.groups);
-    await tiering.update(topic, signal);
+    const status = await tiering.update(topic, signal);
+    local.hidden = !topic.tiered;
+    if (topic.tiered) text(told.local, localOf(status));
   }
   poll(signal, notice, refresh);
 }

@@ -18,10 +18,10 @@ export async function show(context) {
   const notice = new Notice();
   const rates = new Rates();
   const table = new Table('Topics', [
-    { name: 'Topic', node: (t) => h('span', {}, link('messages', t.topic), t.mode === 'rocket' && [' ', badge('warn', 'in memory')], t.compact && [' ', badge('', 'compacted')]) },
+    { name: 'Topic', node: (t) => h('span', {}, link('messages', t.topic), t.mode === 'rocket' && [' ', badge('warn', 'in memory')], t.compact && [' ', badge('', 'compacted')], t.evicted_bytes > 0 && [' ', badge('', 'partly evicted')]) },
     { name: 'Partitions', num: true, text: (t) => count(t.partitions) },
     { name: 'Messages', num: true, text: (t) => count(t.messages) },
-    { name: 'Uncompressed size', num: true, text: (t) => bytes(t.bytes) },
+    { name: 'Uncompressed size', num: true, text: (t) => bytes(t.bytes) + (t.evicted_bytes ? ` (${bytes(Math.max(0, t.bytes - t.evicted_bytes))} local)` : '') },
     { name: 'Messages in', num: true, text: (t) => rates.messages(t) },
     { name: 'Uncompressed in', num: true, text: (t) => rates.bytes(t) },
   ], (t) => t.id, 'There is no topic yet. Create one, or produce to a name that does not exist.');
