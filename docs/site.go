@@ -92,7 +92,7 @@ func table() []section {
 			guide("queries", "SQL queries and joins"),
 			guide("pipelines", "Pipelines"),
 			guide("links", "Links"),
-			guide("tiering", "Parquet files in S3"),
+			guide("tiering", "Tiered storage in S3"),
 			guide("streams", "Durable Streams"),
 			guide("kafka", "Kafka clients"),
 			guide("registry", "Schema registry"),
