@@ -343,7 +343,8 @@ func (g *group) lastUse() time.Time {
 
 func (r *Reader) holdsDeleted(f *file) bool {
 	if f.whole == nil {
-		return r.engine.TopicByID(f.topic) == nil
+		_, kept := r.engine.FloorOf(record.Stream{Topic: f.topic})
+		return !kept
 	}
 	return slices.ContainsFunc(f.footer.Groups, func(g parquetfile.Group) bool {
 		return r.isDeleted(record.Stream{Topic: f.topic, Partition: g.Partition}, g.First)

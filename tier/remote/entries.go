@@ -12,7 +12,7 @@ import (
 
 // entries searches manifests. It has its own reader of the log, because all workers may be waiting for it.
 type entries struct {
-	engine    *engine.Engine
+	engine    State
 	newReader func() broker.Reader
 
 	mu     sync.Mutex // held while the log is read

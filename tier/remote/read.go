@@ -75,7 +75,7 @@ func (r *Reader) wait(m *miss, aside func(wait func())) (g *group, skipTo uint64
 		return nil, m.offset, errWaits
 	}
 	aside(func() {
-		ctx, cancel := context.WithTimeoutCause(r.lifetime, r.waitMax, errLate)
+		ctx, cancel := context.WithTimeoutCause(r.lifetime, waitMax, errLate)
 		defer cancel()
 		g, skipTo, err = r.fetch(ctx, m)
 	})
@@ -159,7 +159,7 @@ func (r *Reader) Prefetch(s record.Stream, offset uint64, done func()) (ready bo
 }
 
 func (r *Reader) prefetch(p *prefetch, m *miss) {
-	ctx, cancel := context.WithTimeoutCause(r.lifetime, r.waitMax, errLate)
+	ctx, cancel := context.WithTimeoutCause(r.lifetime, waitMax, errLate)
 	defer cancel()
 	g, _, err := r.fetch(ctx, m)
 	if g != nil {

@@ -11,7 +11,6 @@ package remote
 import (
 	"context"
 	"log/slog"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -41,12 +40,23 @@ const (
 	damagedMax  = 16 // files that Stats lists
 )
 
+// State is the part of an engine.Engine that tells which messages exist, and where. None of it blocks.
+type State interface {
+	Manifest(topic uint32) *engine.Manifest
+	LocalFloor(record.Stream) uint64
+	FloorOf(record.Stream) (offset uint64, kept bool)
+	NeededFrom(record.Stream) (offset uint64, kept bool)
+	Gaps(s record.Stream, offset uint64) []engine.Gap
+	SkipGaps(s record.Stream, offset uint64) uint64
+}
+
 // Options are what a Reader needs of its node.
 type Options struct {
 	Store      objstore.Store // nil: this node has none
-	Engine     *engine.Engine
+	Engine     State
 	NewReader  func() broker.Reader // of the log, for the manifests' entries
 	Memory     budget.Budget
+	Loops int // of the server; they stand for its cores
 	Logger     *slog.Logger
 	Background func() // lowers the priority of the calling thread; may be nil
 }
@@ -54,10 +64,9 @@ type Options struct {
 // Reader is a server's broker.Remote. It has no goroutine and no timer while its cache is empty.
 type Reader struct {
 	options  Options
-	engine   *engine.Engine
+	engine   State
 	lifetime context.Context
 	end      context.CancelCauseFunc
-	waitMax  time.Duration
 
 	entries  entries
 	store    store
@@ -91,15 +100,15 @@ var errStopping = problem.TierUnavailable.With("the server is stopping")
 // New makes no request.
 func New(o Options) *Reader {
 	r := &Reader{
-		options: o, engine: o.Engine, waitMax: waitMax,
+		options: o, engine: o.Engine,
 		runs: map[position]*run{}, prefetches: map[position]*prefetch{},
 	}
 	r.lifetime, r.end = context.WithCancelCause(context.Background())
 	r.entries = entries{engine: o.Engine, newReader: o.NewReader}
-	r.store = store{Store: o.Store, lifetime: r.lifetime, logger: o.Logger, waitMax: waitMax}
+	r.store = store{Store: o.Store, lifetime: r.lifetime, logger: o.Logger}
 	r.store.slots = make(chan struct{}, requestsMax)
 	r.cache.init(max(o.Memory.Share(cacheBytesMax), cacheBytesMin))
-	n := min(broker.QueryWorkersFor(runtime.GOMAXPROCS(0)), o.Memory.Share(2*decodersMax), decodersMax)
+	n := min(broker.QueryWorkersFor(max(o.Loops, 1)), o.Memory.Share(2*decodersMax), decodersMax)
 	r.decoders = eval.NewPool(eval.PoolOptions{
 		Parallel: n, Started: n, Prepare: o.Background, NewReader: func() eval.Reader { return nil },
 	})

@@ -33,7 +33,6 @@ type store struct {
 	objstore.Store
 	lifetime context.Context
 	logger   *slog.Logger
-	waitMax  time.Duration
 	slots    chan struct{} // holds a token for each request under way
 
 	mu          sync.Mutex
@@ -67,7 +66,7 @@ func (s *store) failing() error {
 }
 
 func (s *store) failingLocked() error {
-	if s.open > 0 && time.Since(s.silentSince) >= s.waitMax {
+	if s.open > 0 && time.Since(s.silentSince) >= waitMax {
 		s.fail(errNoAnswer)
 	}
 	return s.failure
@@ -169,7 +168,7 @@ func (s *store) request(bytes int64, do func(context.Context) (int, error)) erro
 	}
 	s.mu.Unlock()
 
-	ctx, cancel := context.WithTimeout(s.lifetime, s.waitMax+time.Duration(bytes/slowBytesPerSecond)*time.Second)
+	ctx, cancel := context.WithTimeout(s.lifetime, waitMax+time.Duration(bytes/slowBytesPerSecond)*time.Second)
 	defer cancel()
 	n, err := do(ctx)
 
