@@ -9,6 +9,7 @@ import (
 	"ayder/backup/objstore"
 	"ayder/server/config"
 	"ayder/tier"
+	"ayder/tier/remote"
 )
 
 // TierDir, as the value of --tier-to, sends tiered topics to the machine's TierDisk.
@@ -84,3 +85,6 @@ type walkingStore struct{ nodeStore }
 func (s walkingStore) Walk(ctx context.Context, folder string, visit func(objstore.Object) error) error {
 	return objstore.Walk(ctx, s.Store, folder, visit)
 }
+
+// TierReader is that of the running node.
+func (s *Server) TierReader() *remote.Reader { return s.running().TierReader() }

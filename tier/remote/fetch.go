@@ -3,6 +3,7 @@ package remote
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -83,7 +84,7 @@ func (r *Reader) explain(ctx context.Context, m *miss, p place, g *group, err er
 		}
 		err = errors.New("it is missing")
 	case !isDamage(err):
-		return problem.TierUnavailable.With("cannot read %s from the tier store: %v", p.path(), err)
+		return r.store.refuse(fmt.Errorf("cannot read %s: %w", p.path(), err))
 	case g != nil:
 		first, next = g.first, g.next
 	}
@@ -103,9 +104,9 @@ func (r *Reader) requireFolder(ctx context.Context, folder string) error {
 	case err != nil:
 		return err
 	case listErr != nil:
-		return problem.TierUnavailable.With("cannot list %s in the tier store: %v", folder, listErr)
+		return r.store.refuse(fmt.Errorf("cannot list %s: %w", folder, listErr))
 	case !found:
-		return problem.TierUnavailable.With("this node's tier store has no files in %s; check --tier-to", folder)
+		return r.store.refuse(fmt.Errorf("this node's tier store has no files in %s; check --tier-to", folder))
 	}
 	return nil
 }
@@ -284,6 +285,7 @@ func (r *Reader) endLoad(f *file, g *group, sections []record.Section) {
 		g.bytes += cap(sections) * sectionBytes
 		r.charge(cap(sections) * sectionBytes)
 		r.forgetDamage(g)
+		r.store.delivered()
 	}
 	if g.wanted {
 		r.release(g, &r.open)

@@ -100,7 +100,7 @@ type history struct {
 	*engine.Engine
 	t      *testing.T
 	bucket *bucket
-	batch *record.Batch
+	batch  *record.Batch
 	index  uint64
 
 	valueBytes, groupBytes int
@@ -118,7 +118,7 @@ type history struct {
 func newHistory(t *testing.T, partitions, valueBytes, groupBytes int) *history {
 	h := &history{
 		Engine: engine.New(engine.Config{}), t: t, bucket: &bucket{objects: map[string][]byte{}},
-		batch: record.NewBatch(),
+		batch:      record.NewBatch(),
 		valueBytes: valueBytes, groupBytes: groupBytes, timeOf: func(offset uint64) uint64 { return 1000 + offset },
 	}
 	h.log(func(c *engine.Catalogue, b *record.Batch, _ engine.Opener) error {

@@ -119,8 +119,14 @@ func TestAStoreThatCannotBeReadIsNoDamage(t *testing.T) {
 		harm(h.bucket)
 		h.on(small, func(t *testing.T, n *node) {
 			_, err := n.all(0)
-			if st := n.Stats(); !errors.Is(err, problem.TierUnavailable) || st.LastError == "" || len(st.Damaged) > 0 {
+			if st := n.Stats(); err != errStore || st.Failing == "" || st.LastError == "" || len(st.Damaged) > 0 {
 				t.Errorf("%s: %v, %+v", name, err, st)
+			}
+			h.encode(h.paths[0], part(0, 100))
+			h.bucket.change(func() { h.bucket.err = nil })
+			time.Sleep(2 * probePause)
+			if n.mustRead(0, 1, span(0, 1)); n.Stats().Failing != "" {
+				t.Errorf("%s: still %+v", name, n.Stats())
 			}
 		})
 	}

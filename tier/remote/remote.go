@@ -56,7 +56,7 @@ type Options struct {
 	Engine     State
 	NewReader  func() broker.Reader // of the log, for the manifests' entries
 	Memory     budget.Budget
-	Loops int // of the server; they stand for its cores
+	Loops      int // of the server; they stand for its cores
 	Logger     *slog.Logger
 	Background func() // lowers the priority of the calling thread; may be nil
 }
@@ -137,7 +137,7 @@ type Stats struct {
 	CacheBytes int64
 	Waiting    int // reads
 
-	Failing   string // why misses fail at once; "" if they do not
+	Failing   string // why misses fail because of the store; "" if they do not. Like LastError, only for admins.
 	LastError string // of the store, however long ago
 	Damaged   []DamagedFile
 }

@@ -24,9 +24,17 @@ const (
 
 	// probeFor is how long probing goes on after the last miss. Then nothing is known of the store.
 	probeFor = 10 * time.Second
+
+	// refusalShownFor is how long Stats tells why a read has failed, unless another succeeds.
+	refusalShownFor = time.Minute
 )
 
-var errNoAnswer = errors.New("no answer in time")
+var (
+	errNoAnswer = errors.New("no answer in time")
+
+	// errStore leaves out the cause, which may name the store: only an admin may know that.
+	errStore = problem.TierUnavailable.With("the tier store cannot be read; ayder doctor gives the reason")
+)
 
 // store makes the requests, and knows whether they are worth making.
 type store struct {
@@ -39,7 +47,9 @@ type store struct {
 	counts      Stats
 	open        int       // requests
 	silentSince time.Time // the last answer, or the first of the open requests if that is later
-	failure     error     // that misses fail with
+	failure     error     // why misses fail at once
+	refusal     error     // why the last miss has failed
+	refusedAt   time.Time
 	probing     bool
 	missedAt    time.Time
 	missedPath  string // a probe asks for the file that was wanted last, so one bad file does not stop all reads
@@ -49,10 +59,30 @@ func (s *store) stats() Stats {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st := s.counts
-	if err := s.failingLocked(); err != nil {
-		st.Failing = problem.From(err).Message
+	if s.failingLocked() != nil {
+		st.Failing = s.failure.Error()
+	} else if s.refusal != nil && time.Since(s.refusedAt) < refusalShownFor {
+		st.Failing = s.refusal.Error()
 	}
 	return st
+}
+
+// refuse keeps why a miss has failed because of the store, and returns what the reader is told.
+func (s *store) refuse(cause error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.refusal == nil || time.Since(s.refusedAt) >= refusalShownFor {
+		s.logger.Warn("evicted messages cannot be read from the tier store", "error", cause)
+	}
+	s.refusal, s.refusedAt = cause, time.Now()
+	return errStore
+}
+
+// delivered says that a row group has come.
+func (s *store) delivered() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.refusal = nil
 }
 
 // failing returns why a request would be pointless now.
@@ -69,7 +99,10 @@ func (s *store) failingLocked() error {
 	if s.open > 0 && time.Since(s.silentSince) >= waitMax {
 		s.fail(errNoAnswer)
 	}
-	return s.failure
+	if s.failure != nil {
+		return errStore
+	}
+	return nil
 }
 
 // busy reports that a guess would be in the way of a read.
@@ -79,6 +112,9 @@ func (s *store) busy() bool {
 
 // admit is failing for a miss in a file.
 func (s *store) admit(path string) error {
+	if s.Store == nil {
+		_ = s.refuse(errors.New("this node has no --tier-to")) // that is no secret
+	}
 	s.mu.Lock()
 	s.missedAt, s.missedPath = time.Now(), path
 	s.mu.Unlock()
@@ -89,7 +125,7 @@ func (s *store) fail(cause error) {
 	if s.failure == nil {
 		s.logger.Warn("evicted messages cannot be read until the tier store answers again", "error", cause)
 	}
-	s.failure = problem.TierUnavailable.With("the tier store is failing: %v", cause)
+	s.failure = cause
 	if !s.probing {
 		s.probing = true
 		go s.probe()

@@ -39,7 +39,7 @@ var arrows = map[string][]string{
 	"server/internal/compact": {"aof", "internal/record"},
 	"server/servertest": {
 		"server", "server/config", "broker", "aof", "aof/aoftest", "internal/clock", "internal/uring",
-		"backup/archive", "backup/objstore", "tier", "test/testkit/...",
+		"backup/archive", "backup/objstore", "tier", "tier/remote", "test/testkit/...",
 	},
 	// Reads each limit and default from the package that enforces it.
 	"server/config": {"api", "backup/objstore", "engine", "raftlog", "aof", "netpoll", "httpparse", "internal/..."},
