@@ -18,8 +18,8 @@ const (
 // Remote has the messages below the local floors. Any goroutine may use it. Its errors are problem.TierUnavailable and
 // problem.Damaged.
 type Remote interface {
-	// Read visits the messages of a range and no others, until visit returns false. It skips those that are deleted or in
-	// a repair's gap; any other that it lacks is an error. It blocks.
+	// Read visits the messages of a range and no others, until visit returns false. It skips those that are deleted
+	// or in a repair's gap; any other that it lacks is an error. It blocks.
 	Read(q RemoteRead, visit func(record.Section) bool) error
 	// Prefetch is the Broker's.
 	Prefetch(s record.Stream, offset uint64, done func()) (ready bool, err error)
@@ -166,7 +166,9 @@ func CutSection(sec record.Section, first, next uint64) record.Section {
 	if sec.Base < first {
 		it := sec.Records()
 		it.Skip(int(first - sec.Base))
-		sec.Body, sec.Count, sec.Base = sec.Body[len(sec.Body)-it.Left():], sec.Count-uint32(first-sec.Base), first
+		sec.Body = sec.Body[len(sec.Body)-it.Left():]
+		sec.Count -= uint32(first - sec.Base)
+		sec.Base = first
 	}
 	if next < sec.Base+uint64(sec.Count) {
 		it := sec.Records()

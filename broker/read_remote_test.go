@@ -46,7 +46,8 @@ func (w *twoTiers) evict(floor uint64) {
 	f := &engine.TierFile{
 		Number: next.Next, Name: "f", Parts: []engine.TierPart{{First: w.Engine().LocalFloor(w.p.Stream()), End: end}},
 	}
-	next.Next, next.Evicted, next.Files = f.Number+1, f.Number+1, f.Number+1
+	next.Next++
+	next.Evicted, next.Files = next.Next, next.Next
 	next.Ends, next.Local = []engine.TierEnd{end}, []engine.Mark{end.Mark}
 	_, err := w.call().PutManifest(id, old, &next, f)
 	testkit.Must(w.t, err)
@@ -146,7 +147,8 @@ func TestALocalReadDoesNotAllocate(t *testing.T) {
 	w := newTwoTiers(t)
 	r, log := newTierReader(w.Engine(), nil), Reader(freeingLog{w})
 	q := tierRead{stream: w.p.Stream(), end: 12}
-	if n := testing.AllocsPerRun(100, func() { _, _ = r.read(log, q, func(record.Section) bool { return true }) }); n > 0 {
+	visit := func(record.Section) bool { return true }
+	if n := testing.AllocsPerRun(100, func() { _, _ = r.read(log, q, visit) }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

@@ -71,7 +71,7 @@ func TestAFrozenStoreHoldsUpNoLocalReadAndNoShutdown(t *testing.T) {
 			failed <- err
 		}()
 	}
-	testkit.Eventually(t, "all wait at once", func() bool { return n.TierReader().Stats().Waiting+len(failed) == readers })
+	testkit.Eventually(t, "all wait", func() bool { return n.TierReader().Stats().Waiting+len(failed) == readers })
 	if got, err := n.readOnWorker(s, 30); err != nil || !slices.Equal(got, span(30, 40)) {
 		t.Errorf("got %v, %v", got, err)
 	}

@@ -57,7 +57,8 @@ func (r *Reader) enter(g *group, offset uint64) {
 	if u.files == 0 || u.file != g.file {
 		u.files++
 	}
-	u.at, u.file, u.usedAt = to, g.file, time.Now()
+	u.at, u.file = to, g.file
+	u.usedAt = time.Now()
 	u.messageBytes = max(g.bytes/int(g.next-g.first), 1)
 	u.groupBytes = u.messageBytes * int(g.next-offset)
 	r.runs[to] = u
@@ -88,7 +89,7 @@ type frontier struct {
 	run    run // a copy
 }
 
-// frontierOf returns false if enough is fetched. What is missing below lowest has failed, and is left to the read.
+// frontierOf returns false if enough is fetched. What is missing below lowest has failed, and is left alone.
 func (r *Reader) frontierOf(u *run, lowest uint64) (next frontier, found bool) {
 	window := min(aheadFactor*max(u.bytes, u.groupBytes), aheadBytesMax, r.share()-u.groupBytes)
 	next = frontier{position: u.at, window: window, bytes: window, files: min(aheadFactor*u.files, aheadFilesMax), run: *u}
@@ -130,15 +131,18 @@ func (r *Reader) fetchAhead(u *run) {
 			continue
 		}
 		i := f.groupOf(next.position)
-		if i < 0 || roomFor(&f.footer.Groups[i]) > next.bytes || !r.roomAhead(roomFor(&f.footer.Groups[i])) {
+		if i < 0 {
+			return
+		}
+		if bytes := roomFor(&f.footer.Groups[i]); bytes > next.bytes || !r.roomAhead(bytes) {
 			return
 		}
 		lowest = r.load(f, places[0], i, places[0].next, min(batchBytes, next.bytes), u)
 	}
 }
 
-// placesAhead returns the files from a frontier on, and requests their footers. These must come a round trip before the row
-// groups do, so they reach twice as far.
+// placesAhead returns the files from a frontier on, and requests their footers. These must come a round trip
+// before the row groups do, so they reach twice as far.
 func (r *Reader) placesAhead(next frontier, known []place) []place {
 	for len(known) > 0 && known[0].next <= next.offset {
 		known = known[1:]

@@ -122,7 +122,7 @@ func TestManyReadersStayWithinTheBudgetAndAnIdleServerGivesItBack(t *testing.T) 
 				})
 			}
 			readers.Wait()
-			t.Logf("row groups of %d: %v, %d KiB, %+v", groupBytes, time.Since(began), n.peakBytes.Load()>>10, n.Stats())
+			t.Logf("groups of %d: %v, %d KiB, %+v", groupBytes, time.Since(began), n.peakBytes.Load()>>10, n.Stats())
 			if n.peakBytes.Load() > cacheBytesMin {
 				t.Errorf("the cache has held %d bytes", n.peakBytes.Load())
 			}

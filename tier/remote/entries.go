@@ -64,7 +64,8 @@ func (es *entries) locate(at position, sinceMs, hint uint64) (p place, skipTo ui
 			break
 		}
 		if !listed {
-			return p, 0, problem.Damaged.With("offset %d of partition %d was evicted, and no file of %s is listed for it",
+			return p, 0, problem.Damaged.With(
+				"offset %d of partition %d was evicted, and no file of %s is listed for it",
 				offset, at.stream.Partition, at.folder)
 		}
 		return place{at.partition, f.Name, f.Number, found.First, found.End.Offset}, 0, nil
@@ -82,7 +83,8 @@ func (es *entries) search(
 		return nil, nil, nil
 	}
 	s := engine.ManifestStream(topic)
-	low, high, step := m.First, m.Next, m.Next
+	low, high := m.First, m.Next
+	step := high
 	if hint > 0 {
 		low, step = max(low, hint-1), 0
 	}

@@ -235,8 +235,8 @@ func (r *Reader) load(f *file, p place, i int, end uint64, bytes int, ahead *run
 			bytes: roomFor(&index), loaded: make(chan struct{}), run: ahead,
 		}
 		bytes -= index.PlainBytes
-		follows := index.Partition == p.stream.Partition && g.first == next && next < end
-		if batch != nil && (!follows || bytes < 0 || r.find(position{p.partition, next}) != nil || !r.roomAhead(g.bytes)) {
+		follows := index.Partition == p.stream.Partition && g.first == next && next < end && bytes >= 0
+		if batch != nil && (!follows || r.find(position{p.partition, next}) != nil || !r.roomAhead(g.bytes)) {
 			break
 		}
 		r.add(g)

@@ -202,7 +202,8 @@ func (h *history) list(count func(partition int) int) []engine.TierPart {
 		}
 		return nil
 	})
-	next.Next, next.Evicted, next.Files = f.Number+1, f.Number+1, f.Number+1
+	next.Next++
+	next.Evicted, next.Files = next.Next, next.Next
 	h.log(func(c *engine.Catalogue, _ *record.Batch, open engine.Opener) error {
 		_, _, err := c.PutManifest(open, 1, old, &next, f)
 		return err
@@ -286,7 +287,8 @@ func (n *node) page(partition int, offset, end uint64, limit int, sinceMs uint64
 		var m record.Record
 		at := sec.Base
 		for it := sec.Records(); it.Read(&m); at++ {
-			if at < offset || at >= end || !bytes.Equal(m.Value, n.h.value(partition, at)) || m.TimeMs != n.h.timeOf(at) {
+			right := bytes.Equal(m.Value, n.h.value(partition, at)) && m.TimeMs == n.h.timeOf(at)
+			if at < offset || at >= end || !right {
 				n.t.Errorf("a wrong message at offset %d of partition %d", at, partition)
 			}
 			if len(offsets) < limit && m.TimeMs >= sinceMs {

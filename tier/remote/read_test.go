@@ -68,7 +68,8 @@ func TestWhatIsLackingIsDamageUntilItIsDeleted(t *testing.T) {
 		c.harm(h)
 		h.on(small, func(t *testing.T, n *node) {
 			got, err := n.all(0)
-			if !slices.Equal(got, span(0, 100)) || !errors.Is(err, problem.Damaged) || !strings.Contains(err.Error(), c.text) {
+			named := errors.Is(err, problem.Damaged) && strings.Contains(err.Error(), c.text)
+			if !slices.Equal(got, span(0, 100)) || !named {
 				t.Fatalf("%s: %d messages, %v", name, len(got), err)
 			}
 			if _, err := n.page(0, 0, 300, 1, h.timeOf(105)); !errors.Is(err, problem.Damaged) {
@@ -202,7 +203,8 @@ func TestAFrozenStoreFailsReadsAtOnceUntilItIsBack(t *testing.T) {
 		fails := func(offset uint64, after time.Duration) {
 			t.Helper()
 			began := time.Now()
-			if _, err := n.page(0, offset, 300, 1, 0); !errors.Is(err, problem.TierUnavailable) || time.Since(began) != after {
+			_, err := n.page(0, offset, 300, 1, 0)
+			if !errors.Is(err, problem.TierUnavailable) || time.Since(began) != after {
 				t.Fatalf("after %v: %v", time.Since(began), err)
 			}
 		}

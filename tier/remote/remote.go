@@ -155,7 +155,8 @@ type DamagedFile struct {
 // Stats does not block.
 func (r *Reader) Stats() Stats {
 	st := r.store.stats()
-	st.Hits, st.Misses, st.DamagedReads = r.hits.Load(), r.misses.Load(), r.damagedReads.Load()
+	st.Hits, st.Misses = r.hits.Load(), r.misses.Load()
+	st.DamagedReads = r.damagedReads.Load()
 	st.CacheBytes, st.Waiting = r.MemoryBytes(), int(r.waiting.Load())
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -113,7 +113,9 @@ var arrows = map[string][]string{
 		"internal/record", "internal/permission",
 	},
 	// Reads evicted messages from those files.
-	"tier/remote": {"tier/parquetfile", "backup/objstore", "broker/...", "engine", "internal/budget", "internal/record"},
+	"tier/remote": {
+		"tier/parquetfile", "backup/objstore", "broker/...", "engine", "internal/budget", "internal/record",
+	},
 	// The files of a tiered topic; knows no store.
 	"tier/parquetfile": {"internal/record"},
 	// Knows the links of other servers that call this one.
