@@ -69,7 +69,8 @@ func (l freeingLog) Read(s record.Stream, at, end uint64, _ bool, visit func(rec
 		switch behind := sec.Base + 3; {
 		case behind <= at || sec.Base >= end:
 		case behind > l.Engine().LocalFloor(s):
-			if at = behind; !visit(sec) {
+			at = behind
+			if !visit(sec) {
 				return at, nil
 			}
 		case l.logErr != nil:
@@ -92,14 +93,16 @@ func TestAReadGetsEachMessageOnceWhereverEvictionMeetsIt(t *testing.T) {
 	}{{0, 0, nil}, {4, 0, nil}, {12, 0, nil}, {0, 10, nil}, {0, 12, nil}, {7, 11, nil}, {0, 9, errors.New("gone")}} {
 		for _, search := range []bool{false, true} {
 			w := newTwoTiers(t)
-			if w.logErr = c.logErr; c.before > 0 {
+			w.logErr = c.logErr
+			if c.before > 0 {
 				w.evict(c.before)
 			}
 			var got []uint64
 			visit := func(sec record.Section) bool {
 				var m record.Record
 				for it, at := sec.Records(), sec.Base; it.Read(&m) && m.TimeMs == at; at++ {
-					if got = append(got, at); at == 5 && c.during > 0 {
+					got = append(got, at)
+					if at == 5 && c.during > 0 {
 						w.evict(c.during)
 					}
 				}

@@ -71,7 +71,8 @@ func TestAJobThatHasWaitedGoesOnIfItsStandInWaitsForIt(t *testing.T) {
 		synctest.Wait()
 		close(store)
 		held.Wait()
-		if synctest.Wait(); time.Since(began) != returnWaitMax || p.Stats().Ended != 2 || len(p.turns) != 0 {
+		synctest.Wait()
+		if time.Since(began) != returnWaitMax || p.Stats().Ended != 2 || len(p.turns) != 0 {
 			t.Errorf("after %v: %+v, with %d turns taken", time.Since(began), p.Stats(), len(p.turns))
 		}
 	})

@@ -89,7 +89,8 @@ type frontier struct {
 	run    run // a copy
 }
 
-// frontierOf returns false if enough is fetched. What is missing below lowest has failed, and is left alone.
+// frontierOf returns false if enough is fetched. What is missing below lowest has failed, and
+// is left alone.
 func (r *Reader) frontierOf(u *run, lowest uint64) (next frontier, found bool) {
 	window := min(aheadFactor*max(u.bytes, u.groupBytes), aheadBytesMax, r.share()-u.groupBytes)
 	next = frontier{position: u.at, window: window, bytes: window, files: min(aheadFactor*u.files, aheadFilesMax), run: *u}
@@ -124,7 +125,8 @@ func (r *Reader) fetchAhead(u *run) {
 			f, _ = r.awaitFile(r.lifetime, places[0]) // the read will meet the error itself
 		}
 		r.mu.Lock()
-		if u.places = places; f == nil || f.err != nil {
+		u.places = places
+		if f == nil || f.err != nil {
 			return
 		}
 		if r.find(next.position) != nil || u.at.offset > next.offset { // a read was quicker

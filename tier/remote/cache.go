@@ -138,7 +138,8 @@ func (r *Reader) drop(g *group) {
 	g.moveTo(nil)
 	all := r.groups[g.partition]
 	i := len(all) - len(r.from(position{g.partition, g.first}))
-	if r.groups[g.partition] = slices.Delete(all, i, i+1); len(all) == 1 {
+	r.groups[g.partition] = slices.Delete(all, i, i+1)
+	if len(all) == 1 {
 		delete(r.groups, g.partition)
 	}
 	if g.pins == 0 {
@@ -159,7 +160,8 @@ func (g *group) moveTo(to *list.List) {
 	case g.in != nil:
 		g.in.Remove(g.element)
 	}
-	if g.in, g.element = to, nil; to != nil {
+	g.in, g.element = to, nil
+	if to != nil {
 		g.element = to.PushBack(g)
 	}
 }
@@ -200,7 +202,8 @@ func (r *Reader) evict(from *list.List, unused time.Duration, bytes int) (fits b
 			return false
 		}
 		g := e.Value.(*group)
-		if e = e.Next(); unused > 0 && time.Since(g.usedAt) < unused {
+		e = e.Next()
+		if unused > 0 && time.Since(g.usedAt) < unused {
 			return false
 		}
 		if g.pins == 0 {
@@ -319,7 +322,8 @@ func (r *Reader) sweep(now time.Time) {
 	}
 	for e := r.footers.Front(); e != nil; {
 		f := e.Value.(*file)
-		if e = e.Next(); now.Sub(f.usedAt) >= idleMax || r.holdsDeleted(f) {
+		e = e.Next()
+		if now.Sub(f.usedAt) >= idleMax || r.holdsDeleted(f) {
 			r.dropFile(f)
 		}
 	}

@@ -20,7 +20,8 @@ func TestAFirstPageTakesAtMostThreeRequests(t *testing.T) {
 				time.Sleep(2 * latency)
 			}
 			got, err := n.page(0, 200, 4000, 1000, 0)
-			if time.Sleep(time.Second); len(got) != 1000 || n.Stats().Requests > 3 {
+			time.Sleep(time.Second)
+			if len(got) != 1000 || n.Stats().Requests > 3 {
 				t.Errorf("%d messages, %v, %+v", len(got), err, n.Stats())
 			}
 		})
@@ -29,7 +30,8 @@ func TestAFirstPageTakesAtMostThreeRequests(t *testing.T) {
 
 func TestASmallFileTakesOneRequest(t *testing.T) {
 	newHistory(t, 4, 100, 1000).withFiles(1, 20).on(small, func(t *testing.T, n *node) {
-		if n.replay(0, 1, 2, 3); n.Stats().Requests != 1 {
+		n.replay(0, 1, 2, 3)
+		if n.Stats().Requests != 1 {
 			t.Errorf("%+v", n.Stats())
 		}
 	})

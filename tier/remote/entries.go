@@ -106,7 +106,8 @@ func (es *entries) search(
 		case reached(f):
 			found, high = f, middle
 		default:
-			if before, low = f, number+1; f.Number >= hint {
+			before, low = f, number+1
+			if f.Number >= hint {
 				step = min(2*step+1, m.Next)
 			}
 		}

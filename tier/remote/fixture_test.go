@@ -51,7 +51,8 @@ func (b *bucket) change(f func()) {
 func (b *bucket) request(ctx context.Context) (err error) {
 	answer := time.After(latency)
 	b.change(func() {
-		if err = b.err; b.frozen {
+		err = b.err
+		if b.frozen {
 			answer = nil
 		}
 	})

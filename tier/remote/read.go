@@ -140,7 +140,8 @@ func (r *Reader) Prefetch(s record.Stream, offset uint64, done func()) (ready bo
 	if p != nil && p.err != nil && time.Since(p.failedAt) < failedFor {
 		return false, p.err
 	}
-	if err = r.store.failing(); r.lifetime.Err() != nil {
+	err = r.store.failing()
+	if r.lifetime.Err() != nil {
 		return false, errStopping
 	}
 	waiters := &r.crowded

@@ -126,7 +126,8 @@ func TestAStoreThatCannotBeReadIsNoDamage(t *testing.T) {
 			h.encode(h.paths[0], part(0, 100))
 			h.bucket.change(func() { h.bucket.err = nil })
 			time.Sleep(2 * probePause)
-			if n.mustRead(0, 1, span(0, 1)); n.Stats().Failing != "" {
+			n.mustRead(0, 1, span(0, 1))
+			if n.Stats().Failing != "" {
 				t.Errorf("%s: still %+v", name, n.Stats())
 			}
 		})
@@ -188,7 +189,8 @@ func TestDeletedMessagesLeaveTheCache(t *testing.T) {
 				t.Errorf("it has a deleted message: %v; a kept one: %v", holds(2), holds(150))
 			}
 			h.deleted.Store(true)
-			if time.Sleep(sweepPeriod + 1); holds(150) {
+			time.Sleep(sweepPeriod + 1)
+			if holds(150) {
 				t.Error("it has a message of a deleted topic")
 			}
 		})
@@ -232,7 +234,8 @@ func TestProbingEndsWhenNobodyReads(t *testing.T) {
 		_, _ = n.all(0)
 		time.Sleep(probeFor + time.Second)
 		before := n.Stats().Requests
-		if time.Sleep(time.Hour); n.Stats().Requests != before {
+		time.Sleep(time.Hour)
+		if n.Stats().Requests != before {
 			t.Errorf("%d requests before, and now %+v", before, n.Stats())
 		}
 		h.bucket.change(func() { h.bucket.err = nil })
@@ -260,7 +263,8 @@ func TestWaitsAreLimitedAndEndAtShutdown(t *testing.T) {
 			t.Errorf("%+v", st)
 		}
 		n.Close()
-		if readers.Wait(); time.Since(began) != 0 {
+		readers.Wait()
+		if time.Since(began) != 0 {
 			t.Errorf("it took %v", time.Since(began))
 		}
 	})
@@ -283,7 +287,8 @@ func TestASeekSkipsFilesAndRowGroups(t *testing.T) {
 	} {
 		h.on(small, func(t *testing.T, n *node) {
 			got, err := n.page(0, c.from, 1000, 1, c.sinceMs)
-			if time.Sleep(time.Second); err != nil || !slices.Equal(got, c.want) || n.Stats().Requests != c.requests {
+			time.Sleep(time.Second)
+			if err != nil || !slices.Equal(got, c.want) || n.Stats().Requests != c.requests {
 				t.Errorf("%+v: got %v, %v, %+v", c, got, err, n.Stats())
 			}
 		})

@@ -199,7 +199,8 @@ func (s *store) inTurn(bytes int64, do func(context.Context) (int, error)) error
 func (s *store) request(bytes int64, do func(context.Context) (int, error)) error {
 	s.mu.Lock()
 	s.counts.Requests++
-	if s.open++; s.open == 1 {
+	s.open++
+	if s.open == 1 {
 		s.silentSince = time.Now()
 	}
 	s.mu.Unlock()
