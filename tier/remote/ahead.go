@@ -93,7 +93,8 @@ type frontier struct {
 // is left alone.
 func (r *Reader) frontierOf(u *run, lowest uint64) (next frontier, found bool) {
 	window := min(aheadFactor*max(u.bytes, u.groupBytes), aheadBytesMax, r.share()-u.groupBytes)
-	next = frontier{position: u.at, window: window, bytes: window, files: min(aheadFactor*u.files, aheadFilesMax), run: *u}
+	next = frontier{position: u.at, window: window, bytes: window, run: *u}
+	next.files = min(aheadFactor*u.files, aheadFilesMax)
 	file := u.file
 	for _, g := range r.from(u.at) {
 		if g.first > next.offset {
