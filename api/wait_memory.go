@@ -143,7 +143,8 @@ func (r *responseMemory) offload(l *loop, text renderJob, done func(error)) erro
 	size := max(min(text.size, max(r.last, wire.PageBytes)), r.need) + memoryStepBytes
 	r.begin(nil).chunkBytes = chunk
 	job := func(reader broker.Reader) error {
-		if *text.out = nil; text.size > 0 {
+		*text.out = nil
+		if text.size > 0 {
 			*text.out = buffers.Get(size)
 		}
 		r.pacer = &broker.Pacer{EveryNs: renderPaceNs}

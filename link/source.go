@@ -173,7 +173,8 @@ func (s *scan) cost() (cost broker.ReadCost) {
 
 func (s *scan) fill(r broker.Reader) (err error) {
 	s.compressor = compressors.Get().(*compressor)
-	if s.impatient = r; s.call.Engine.Manifest(s.topic.ID()).HasEvicted() {
+	s.impatient = r
+	if s.call.Engine.Manifest(s.topic.ID()).HasEvicted() {
 		err = s.fillWithEvicted(r)
 	} else {
 		err = s.readPartitions(r)
