@@ -100,11 +100,18 @@ func checkTool() *dirTool {
 	t := newTool("check", "DIR",
 		"Verify every checksum of a stopped server's data, or of a backup, which may be s3://BUCKET/PREFIX")
 	t.notes = "For a server's data, bytes counts batches as they are stored, but old segments before their\n" +
-		"compression. For a continuous backup, it counts the objects as they are stored, compressed."
+		"compression. For a continuous backup, it counts the objects as they are stored, compressed.\n\n" +
+		"With --tier-to, it also downloads every tiered file that has a retained message, and names those that are\n" +
+		"missing, damaged or archived, with their offsets. To check beside a running server, restore a new backup\n" +
+		"into another directory, and check that."
+	tierTo := t.flags.String("tier-to", "", "also verify the files of tiered topics, in this bucket or directory")
 	access := config.BackupFlags(t.flags)
 	t.run = func(args []string) (int, error) {
 		if len(args) != 1 {
 			return 0, t.usage()
+		}
+		if *tierTo != "" {
+			return checkWithTierStore(args[0], *tierTo, access)
 		}
 		if place, err := openArchive(args[0], access); err != nil {
 			return 0, err

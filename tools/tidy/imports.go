@@ -14,6 +14,7 @@ var arrows = map[string][]string{
 	// The only place that reads flags and the environment.
 	"cmd/ayder": {
 		"cmd/ayder/...", "server", "server/config", "backup/...", "aof", "aof/repair", "raftlog", "internal/...",
+		"tier", // to check its store
 	},
 	"cmd/ayder/cli": {
 		"server/config", "backup", "backup/archive", "aof", "internal/...",
