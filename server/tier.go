@@ -6,6 +6,7 @@ import (
 
 	"ayder/aof"
 	"ayder/backup/objstore"
+	"ayder/internal/health"
 	"ayder/tier"
 )
 
@@ -28,6 +29,7 @@ func (st *store) newTiers() *tier.Service {
 		Store: objstore.WithFS(o.TierStore, st.backupFiles), URL: c.Tier.To, KeepDeleted: c.Tier.KeepDeleted,
 		FileBytes: o.TierFileBytes, Memory: c.Budget(),
 		TookOver: o.finishingRestore, // a server whose claim of the backup fails never serves
+		DiskLow:  func() bool { return health.DiskIsLow(o.FS.Space(c.DataDir)) },
 		DiskFull: func() bool { return st.shortage() != aof.NoShortage }, AskMembers: st.askMembersToRead,
 		Clock: o.Clock, Logger: o.Logger, Background: background,
 	})

@@ -118,6 +118,9 @@ func (s *Service) erasureObstacle(b Log, g erasureGoal) string {
 		return known.folder.paused
 	case known.erasures == known.erasureTried && known.unerasable != "":
 		return known.unerasable
+	case known.erasures == known.erasureTried && known.folder.unknownFiles == 0 && known.folder.orphans > 0:
+		return "its folder has files whose entries a repair has lost, and that alone have some retained offsets: " +
+			"once those are deleted or uploaded again, run ayder topic tier TOPIC --prune"
 	case known.erasures == known.erasureTried && !known.folder.holdsOnlyKnown():
 		return "its folder has files that the server does not know: delete them with ayder topic tier TOPIC --prune"
 	}

@@ -54,6 +54,7 @@ func (r *runner) evict(t *topic, m *engine.Manifest) error {
 	}
 	p := r.plan(r.engine, r.broker, source, rule, t.known().backlog)
 	if p.backlog.localBytes(m) > 0 {
+		p.diskLow = r.diskIsLow()
 		r.wakeIn(diskCheckEvery)
 	}
 	if left := t.evictAt - r.steady(); left > 0 {
@@ -87,6 +88,14 @@ func (r *runner) evict(t *topic, m *engine.Manifest) error {
 	return nil
 }
 
+// diskIsLow asks the disk once in a round.
+func (r *runner) diskIsLow() bool {
+	if r.diskLow == nil {
+		r.diskLow = new(r.options.DiskLow())
+	}
+	return *r.diskLow
+}
+
 func (t *topic) evictionGoesOn() {
 	t.evictAt = 0
 	t.evictPauses.Reset()
@@ -95,9 +104,12 @@ func (t *topic) evictionGoesOn() {
 
 // verifyDue returns a head in which some files are evicted, also with an error about the one after them.
 func (r *runner) verifyDue(t *topic, m *engine.Manifest, p plan) (_ *engine.Manifest, files uint64, _ error) {
-	next := *m
+	next, known := *m, t.evictable
 	for bytes := uint64(0); files < evictionsPerTurn && bytes < evictionFiles*p.fileBytes; files++ {
-		f, err := r.nextDue(t, &next, p)
+		f, err := r.nextDue(&known, &next, p)
+		if files == 0 { // what follows holds only if the new head is logged
+			t.evictable = known
+		}
 		if f != nil {
 			err = r.verifyEviction(t, m, &next, f)
 		}
@@ -117,34 +129,34 @@ func (r *runner) verifyDue(t *topic, m *engine.Manifest, p plan) (_ *engine.Mani
 	return &next, files, nil
 }
 
-// nextDue returns the first entry of which the log holds a needed message, if it is due.
-func (r *runner) nextDue(t *topic, m *engine.Manifest, p plan) (found *engine.TierFile, err error) {
-	isDue := func(storedMs uint64) bool {
-		left := p.evictionDueIn(m, storedMs)
+// evictable is the first file of which the log holds a needed message, as far as is known.
+type evictable struct {
+	number   uint64 // at least
+	storedMs uint64 // at least
+}
+
+// nextDue returns that file's entry if it is due. It reads no entry twice while it is not.
+func (r *runner) nextDue(known *evictable, m *engine.Manifest, p plan) (found *engine.TierFile, err error) {
+	isDue := func() bool {
+		left := p.evictionDueIn(m, known.storedMs)
 		if left > 0 {
 			r.wakeIn(left)
 		}
 		return left == 0
 	}
-	first := max(m.First, m.Evicted)
-	if first >= m.Next || (t.waitingFor == first && t.waitingMs != 0 && !isDue(t.waitingMs)) {
+	first := max(m.First, m.Evicted, known.number)
+	if first >= m.Next || !isDue() {
 		return nil, nil
 	}
 	inLog := neededFloors(r.engine, m).raisedTo(localFloors(m))
-	if !endFloors(m).exceed(inLog) {
-		return nil, nil
-	}
-	_, err = entries{r.call, m}.each(first, m.Next, func(f *engine.TierFile) (bool, error) {
+	known.number, err = entries{r.call, m}.each(first, m.Next, func(f *engine.TierFile) (bool, error) {
 		if !inLog.cover(f) {
-			found = f
+			found, known.storedMs = f, f.StoredMs
 		}
 		return found == nil, nil
 	})
-	if found == nil {
+	if found == nil || !isDue() {
 		return nil, err
-	}
-	if t.waitingFor, t.waitingMs = first, found.StoredMs; !isDue(found.StoredMs) {
-		return nil, nil
 	}
 	return found, nil
 }

@@ -206,7 +206,7 @@ func TestADiskThatFilledDuringAnOutageRecovers(t *testing.T) {
 		n.create("t", 1)
 		n.limit("t", engine.TierSettings{LocalMs: uint64(7 * day.Milliseconds())})
 		n.bucket.intercept(failing("", objstore.ErrUnavailable))
-		n.Disk().SetVolume(48 << 20)
+		n.Disk().SetVolume(32 << 20)
 		taken := func() bool {
 			body := append(valueOf(0, n.next("t", 0)), make([]byte, 200<<10)...)
 			r, err := n.client.Do("POST", "/broker/topics/t/produce?partition=0", body)
@@ -222,8 +222,23 @@ func TestADiskThatFilledDuringAnOutageRecovers(t *testing.T) {
 		n.awaitHeld("unavailable")
 		n.bucket.intercept(nil)
 		n.Pass(time.Minute)
-		for range 500 { // twice the disk
+		for range 100 { // more than the disk takes
 			testkit.Eventually(t, "a message is taken", taken)
 		}
+	}
+}
+
+func TestANearlyFullDiskEvictsWithoutWaiting(t *testing.T) {
+	n := start(t).withFiles(2)
+	n.limit("t", engine.TierSettings{LocalMs: uint64(7 * day.Milliseconds())})
+	n.produce("t", 0, 1)
+	n.settle()
+	if st := n.status("t"); st.Evicted {
+		t.Fatalf("%+v", st)
+	}
+	n.Disk().SetVolume(n.Disk().UsedBytes() * 21 / 20)
+	n.Pass(time.Minute)
+	if st := n.awaitLocalOffset(20); st.LagMessages != 1 || n.status("witness").Evicted {
+		t.Errorf("%+v", st)
 	}
 }

@@ -114,21 +114,13 @@ func (r *runner) replaceMissing(t *topic, m *engine.Manifest) error {
 	return err
 }
 
-// forgetDeleted stops reporting the lost files whose messages are deleted. It looks at those that are shown, and leaves
-// it to the listing to find others.
-func (r *runner) forgetDeleted(t *topic, m *engine.Manifest) error {
-	for _, file := range t.known().folder.shown {
-		needed := slices.ContainsFunc(file.Offsets, func(o OffsetRange) bool {
-			return isNeeded(r.engine, m.Topic, int(o.Partition), o.NextOffset-1)
+// hasDeletedLost reports that the messages of a file that is shown as lost have been deleted since.
+func (s survey) hasDeletedLost(e *engine.Engine, topic uint32) bool {
+	return slices.ContainsFunc(s.shown, func(f MissingFile) bool {
+		return f.OnlyCopy && !slices.ContainsFunc(f.Offsets, func(o OffsetRange) bool {
+			return isNeeded(e, topic, int(o.Partition), o.NextOffset-1)
 		})
-		if _, number, _ := parseFileName(file.Name); file.OnlyCopy && !needed {
-			if err := r.noteFile(t, m, number, ""); err != nil {
-				return err
-			}
-			r.wakeIn(0)
-		}
-	}
-	return nil
+	})
 }
 
 // scrub reads the next evicted file whose step has come.

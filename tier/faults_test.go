@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -207,5 +208,57 @@ func TestARestoreWarnsOfPruning(t *testing.T) {
 		if !strings.Contains(text, "only copy") {
 			t.Errorf("no warning in %q", text)
 		}
+	}
+}
+
+// lostInARepair has three files of ten messages. The log has lost offset 15, which is in the second.
+func lostInARepair(t *testing.T) *node {
+	n := start(t).withFiles(1)
+	n.tier("t", time.Hour)
+	n.produce("t", 0, 5)
+	n.produce("t", 0, 1, []byte(" is lost")...)
+	n.produce("t", 0, 4)
+	n.tier("t", time.Millisecond)
+	n.awaitUploaded("t")
+	n.produce("t", 0, 10)
+	n.awaitUploaded("t")
+	testkit.Must(t, n.Stop())
+	n.damage([]byte(" is lost"))
+	return n
+}
+
+func (n *node) repairAndResume() {
+	n.t.Helper()
+	var out strings.Builder
+	if _, err := (backup.Repair{FS: n.Disk(), Cut: true, Apply: true}).Run(servertest.Dir, &out); err != nil {
+		n.t.Fatal(err, &out)
+	}
+	n.started().resume("t")
+}
+
+func TestAFileKeepsWhatARepairHasLost(t *testing.T) {
+	n := lostInARepair(t)
+	n.repairAndResume()
+	n.deleteBefore("t", 0, 12)
+	n.erase()
+	n.limit("t", evictAll)
+	n.awaitLocalOffset(30)
+	n.mustHold("t", span(12, 30))
+}
+
+func TestAFileWithWhatARepairHasLostIsNotPruned(t *testing.T) {
+	n := lostInARepair(t)
+	name := n.files("t")[1]
+	for range 2 { // as pending, and as an entry
+		n.damage([]byte(path.Base(name)))
+	}
+	n.repairAndResume()
+	n.awaitUploaded("t")
+	if pruned := n.prune("t"); slices.Contains(pruned, name) {
+		t.Fatal("it was pruned")
+	}
+	n.deleteBefore("t", 0, 16)
+	if pruned := n.prune("t"); !slices.Contains(pruned, name) {
+		t.Errorf("pruned %v", pruned)
 	}
 }

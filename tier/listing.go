@@ -10,7 +10,6 @@ import (
 	"ayder/backup/objstore"
 	"ayder/broker"
 	"ayder/engine"
-	"ayder/tier/parquetfile"
 )
 
 const (
@@ -52,7 +51,8 @@ func (r *runner) listIfDue(t *topic, m *engine.Manifest) error {
 		every = listLostEvery
 	}
 	due := r.period(every) > max(t.listedAt, r.beganAt)/uint64(every.Milliseconds())
-	if due || known.resumed || (t.listedAt == 0 && m.First < m.Evicted) {
+	due = due || (t.listedAt == 0 && m.First < m.Evicted)
+	if due || known.resumed || known.folder.hasDeletedLost(r.engine, m.Topic) {
 		return r.list(t, m)
 	}
 	return nil
@@ -78,7 +78,7 @@ func (r *runner) prepareFolder(t *topic, m *engine.Manifest) error {
 func (r *runner) list(t *topic, m *engine.Manifest) error {
 	was, now := t.known(), r.broker.StampMs()
 	t.accepted = t.accepted || was.resumed
-	l := &listing{runner: r, topic: t, manifest: m, seed: maphash.MakeSeed()}
+	l := &listing{runner: r, topic: t, manifest: m, seed: maphash.MakeSeed(), hasGaps: hasGaps(r.engine, m)}
 	steps := []func() error{
 		l.expect, l.compare, l.confirm, l.findFaults, l.findSecondWriter, l.judgeOrphans, l.removeLeftovers,
 	}
@@ -134,8 +134,9 @@ type listing struct {
 
 	seed      maphash.Seed
 	expected  []expected // by number
-	orphans   []string   // files with the numbers of entries that a repair has lost
+	orphans   []string   // files whose entries a repair may have lost
 	leftovers []string   // incomplete writes of the manifest's own files
+	hasGaps   bool       // a repair has taken messages out of the log, which a file with any number may have
 	ahead     string     // a file with a number that this log has not reached
 }
 
@@ -206,10 +207,16 @@ func (l *listing) see(o objstore.Object) {
 		e.archived = o.Archived
 	case !hasEntry && m.First <= number && number < m.Next && o.Name == file:
 		l.orphans = append(l.orphans, file)
-	default:
-		if number >= m.Next && o.Name == file {
+	case o.Name == file:
+		if number >= m.Next {
 			l.ahead = max(l.ahead, file)
 		}
+		if l.hasGaps {
+			l.orphans = append(l.orphans, file)
+		} else {
+			l.addUnknown(file)
+		}
+	default:
 		l.addUnknown(o.Name)
 	}
 }
@@ -219,49 +226,6 @@ func (l *listing) addUnknown(name string) {
 	if len(l.survey.unknown) < unknownMax {
 		l.survey.unknown = append(l.survey.unknown, name)
 	}
-}
-
-// judgeOrphans keeps the files whose entries a repair has lost from being pruned, unless they are superfluous.
-func (l *listing) judgeOrphans() error {
-	for _, name := range l.orphans {
-		superfluous, err := l.isSuperfluous(name)
-		if err != nil {
-			return err
-		}
-		if superfluous {
-			l.addUnknown(name)
-		} else {
-			l.survey.orphans++
-		}
-	}
-	return nil
-}
-
-// isSuperfluous reports whether the files that have entries hold all that is needed of another one.
-func (l *listing) isSuperfluous(name string) (bool, error) {
-	m := l.manifest
-	file, err := l.files().open(pathOf(m, name))
-	if err != nil {
-		if damaged := errors.Is(err, parquetfile.ErrDamaged); damaged || isOpaque(err) {
-			return damaged && (!m.HasEvicted() || l.engine.TopicByID(m.Topic) == nil), nil
-		}
-		return false, err
-	}
-	for _, g := range file.Groups {
-		i := int(g.Partition)
-		offset := firstNeeded(l.engine, m.Topic, i, g.First, g.Next)
-		if messagesIn(l.engine, streamOf(m.Topic, i), offset, g.Next) < g.Next-offset {
-			return false, nil // a later upload of these offsets lacks what the repair has taken out of the log
-		}
-		for offset < g.Next {
-			f, err := entries{l.call, l.manifest}.find(i, offset)
-			if f == nil {
-				return false, err
-			}
-			offset = f.Parts[i].End.Offset
-		}
-	}
-	return true, nil
 }
 
 // confirm makes sure that the unknown files are not those of a later leader. If this node leads after the listing, each
@@ -328,9 +292,7 @@ func (l *listing) findSecondWriter() error {
 	if l.ahead == "" || l.topic.accepted || wasRestored(l.broker) {
 		return nil
 	}
-	source := l.files()
-	source.windowBytes = parquetfile.TailBytes
-	_, err := source.open(pathOf(l.manifest, l.ahead)) // a server has written it under this name
+	_, err := l.footers().open(pathOf(l.manifest, l.ahead)) // a server has written it under this name
 	if err == nil || isOpaque(err) {
 		l.survey.paused = reasonSecondWriter
 		return nil

@@ -30,6 +30,7 @@ type plan struct {
 	fileBytes uint64
 	local     engine.TierSettings
 	diskFull  bool // and the topic has a local limit, so it makes room without waiting for its times
+	diskLow   bool // only eviction does not wait, because early uploads would be tiny for as long as that lasts
 	retention func(partition int) engine.Policy
 	ages      clock.Ages
 }
@@ -84,7 +85,7 @@ func (p plan) partitionDueIn(i int) time.Duration {
 // evictionDueIn is the time until a manifest's next file is evicted, unless more is written.
 func (p plan) evictionDueIn(m *engine.Manifest, storedMs uint64) time.Duration {
 	switch {
-	case p.diskFull, p.exceedsLocalBytes(m):
+	case p.diskFull, p.diskLow, p.exceedsLocalBytes(m):
 		return 0
 	case p.local.LocalMs > 0:
 		return p.untilAge(storedMs, p.local.LocalMs)

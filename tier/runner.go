@@ -32,6 +32,7 @@ type runner struct {
 	beganAt     uint64 // by StampMs
 	storePauses backoff.Exponential
 	dueAt       time.Duration // the earliest that a turn of this round has asked for
+	diskLow     *bool         // nil until a turn of this round has asked
 }
 
 func newRunner(s *Service, tm *term, r *broker.Runner) *runner {
@@ -58,7 +59,7 @@ func (r *runner) run() {
 
 // round gives each topic one turn, and arranges for the next round.
 func (r *runner) round() {
-	r.dueAt = never
+	r.dueAt, r.diskLow = never, nil
 	failing := false
 	for m := range r.engine.Manifests() {
 		if r.ctx.Err() != nil {
@@ -124,7 +125,7 @@ type duty func(*runner, *topic, *engine.Manifest) error
 
 var duties = []duty{
 	(*runner).listIfDue, (*runner).finishPending, (*runner).beginErasure, (*runner).sweep, (*runner).replaceMissing,
-	(*runner).forgetDeleted, (*runner).upload, (*runner).evict, (*runner).scrub, (*runner).dropIfEmpty,
+	(*runner).upload, (*runner).evict, (*runner).scrub, (*runner).dropIfEmpty,
 }
 
 // turn does each duty once. One that fails does not keep the others from their work, unless the store is away: a

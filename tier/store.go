@@ -57,6 +57,11 @@ func (r *runner) files() fileSource {
 	return fileSource{r.ctx, r.options.Store, window, r.request}
 }
 
+// footers is for files of which no row group is read.
+func (r *runner) footers() fileSource {
+	return fileSource{r.ctx, r.options.Store, parquetfile.TailBytes, r.request}
+}
+
 // stored is what the store has under a file's name.
 type stored struct {
 	problem         string // none if it is undamaged, and has every message of its entry that is still needed

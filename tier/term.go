@@ -45,9 +45,9 @@ type topic struct {
 	verified map[uint64]uint64 // the sizes of the files that it has read or rewritten, by number
 	removal  *removal          // under way
 
-	evictPauses           backoff.Exponential
-	evictAt               time.Duration // by Service.steady, after a hold
-	waitingFor, waitingMs uint64        // no entry from that number on is due before a file of that time
+	evictPauses backoff.Exponential
+	evictAt     time.Duration // by Service.steady, after a hold
+	evictable   evictable
 
 	scrubStep, scrubNext uint64 // the step at hand, and the number from which its files are left
 }

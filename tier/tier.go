@@ -62,6 +62,8 @@ type Options struct {
 
 	// DiskFull says whether producers are refused for lack of space. It does not block.
 	DiskFull func() bool
+	// DiskLow says whether they soon will be. It may block.
+	DiskLow func() bool
 	// AskMembers returns nil once Service.CanRead has done so on a majority of a cluster, counting this node as one.
 	AskMembers func(ctx context.Context, path string) error
 

@@ -20,3 +20,8 @@ const (
 	diskLowDivisor = 10
 	diskLowBytes   = 16 << 30
 )
+
+// DiskIsLow reports whether a disk is nearly full.
+func DiskIsLow(freeBytes, sizeBytes uint64) bool {
+	return freeBytes < min(sizeBytes/diskLowDivisor, diskLowBytes)
+}

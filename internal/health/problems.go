@@ -97,7 +97,7 @@ func (v *Survey) checkNode(l *List, n *Node) {
 	switch {
 	case s.DiskFull && n.NotReady == "":
 		l.add(DiskFull, n.NodeID, "the disk is full: there is no space for another segment", makeSpace)
-	case !s.DiskFull && s.DiskFree < min(s.DiskSize/diskLowDivisor, diskLowBytes):
+	case !s.DiskFull && DiskIsLow(s.DiskFree, s.DiskSize):
 		l.add(DiskLow, n.NodeID,
 			fmt.Sprintf("the disk is nearly full: %d of %d MiB are free", s.DiskFree>>20, s.DiskSize>>20),
 			freeSpace+"; a full disk refuses writes")
