@@ -26,7 +26,7 @@ func TestSizesTellWhatIsEvicted(t *testing.T) {
 		t.Helper()
 		p.has(p.command("", line), texts...)
 	}
-	p.put("t", "old")
+	p.put("t", `"old"`)
 	p.put("other", "1")
 	backup := "backup " + t.TempDir()
 	run(backup, "status 0", "!evicted")
@@ -55,7 +55,7 @@ func TestProblemsOfEviction(t *testing.T) {
 	dir := t.TempDir()
 	p, s := startPatternTest(t, "--tier-to", dir)
 	const read = "GET /broker/consume/t/g/0?offset=0"
-	p.put("t", "first")
+	p.put("t", `"first"`)
 	p.evict("t")
 	files, _ := filepath.Glob(dir + "/t/*/*/*.parquet")
 	p.do("POST /broker/topics/t/produce?partition=0 second", "!error")
