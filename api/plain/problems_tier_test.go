@@ -22,15 +22,16 @@ func TestEachCauseInTieringIsReportedOnce(t *testing.T) {
 		{tier.Status{State: tier.StateFailing, Late: true}, false, []health.Kind{health.TierFailing}},
 		{tier.Status{State: tier.StateFailing, Late: true}, true, nil},
 		{tier.Status{State: tier.StateFailing, AtRisk: true}, true, []health.Kind{health.TierAtRisk}},
-		{tier.Status{State: tier.StateRunning, MissingFiles: 1, Missing: missing}, false, []health.Kind{health.TierMissing}},
-		{tier.Status{State: tier.StatePaused, MissingFiles: 1, Missing: missing}, true, []health.Kind{health.TierPaused}},
-		{tier.Status{MissingFiles: 1, LostFiles: 1, Missing: lost}, true, []health.Kind{health.TierDamage}},
+		{tier.Status{State: tier.StateRunning, Missing: missing}, false, []health.Kind{health.TierMissing}},
+		{tier.Status{State: tier.StatePaused, Missing: missing}, true, []health.Kind{health.TierPaused}},
+		{tier.Status{LostFiles: 1, Missing: lost}, true, []health.Kind{health.TierDamage}},
 		{tier.Status{State: tier.StateRunning, EvictionHeld: "why"}, false, []health.Kind{health.TierEvictionHeld}},
 		{tier.Status{State: tier.StateFailing, EvictionHeld: "why"}, false, []health.Kind{health.TierFailing}},
 		{tier.Status{State: tier.StateRunning, SkippedAtMs: 9_000_000}, false, []health.Kind{health.TierLoss}},
 		{tier.Status{State: tier.StateRunning, SkippedAtMs: 1}, false, nil},
 	} {
 		var l health.List
+		c.status.MissingFiles = uint64(len(c.status.Missing))
 		addTierUploads(&l, &c.status, c.explained)
 		addTierLosses(&l, &c.status, 9_000_001)
 		addTierFiles(&l, &c.status)

@@ -212,7 +212,8 @@ func DescribeTopic(r *Request) (any, error) {
 	for i := range t.Partitions() {
 		s, retention := t.Partition(i).Stats(), r.Server.Broker.Engine().Retention(t, i)
 		own := policy(t.PartitionPolicy(i))
-		p := partition{i, s.Floor, s.Next, s.Next - s.Floor, s.Bytes, policy(retention), own, nil, evicted[t.Partition(i)]}
+		part := evicted[t.Partition(i)]
+		p := partition{i, s.Floor, s.Next, s.Next - s.Floor, s.Bytes, policy(retention), own, nil, part}
 		if offset, found := atTime[t.Partition(i)]; found {
 			p.AtTime = new(max(offset, s.Floor))
 		}

@@ -32,7 +32,8 @@ func TestTieringKeepsItsSettings(t *testing.T) {
 	p.do("PUT /broker/topics/own/tier {}", `"upload_ms":600000`)
 	run("topic describe own", "Tiering: running, files 0, waiting messages 1")
 
-	run("topic tier own --local 168h --local-bytes 500MB", `"upload_ms":600000,"local_ms":604800000,"local_bytes":500000000`)
+	run("topic tier own --local 168h --local-bytes 500MB",
+		`"upload_ms":600000,"local_ms":604800000,"local_bytes":500000000`)
 	run("topic tier own --local 0", `"upload_ms":600000,"local_bytes":500000000`)
 	p.do(`PUT /broker/topics/own/tier {"local_ms":"7d","local_bytes":0}`, `"local_ms":604800000`, "!local_bytes")
 
@@ -64,7 +65,8 @@ func TestMistakesInTieringAreExplained(t *testing.T) {
 	for line, text := range map[string]string{
 		"t --local 7": "want a duration", "t --upload 10": "want a duration", "t --off --upload 1h": "mutually exclusive",
 		"--off": "needs a topic", "t --prune=false": "nothing to do", "none": "unknown_topic", "table": "compacted",
-		"t?*": "only wildcard", "none --resume": "unknown_topic", "t --local-bytes 1GB --off": "mutually exclusive",
+		"t?*": "only wildcard", "none --resume": "unknown_topic",
+		"t --local-bytes 1GB --off": "mutually exclusive",
 	} {
 		p.has(p.command("", "topic tier "+line), text, "!status 0")
 	}

@@ -44,7 +44,7 @@ var topicCommands = []command{
 	},
 	{
 		name: "topic tier", args: "[TOPIC|PATTERN]", count: [2]int{0, 1}, build: topicTier, notes: tierNotes,
-		help: "Upload a topic to a bucket as Parquet files, limit how much of it stays on disk, or show how that is going",
+		help: "Upload a topic to a bucket as Parquet files, limit what stays on disk, or show how that is going",
 	},
 }
 
