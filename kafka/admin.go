@@ -35,11 +35,16 @@ func describeLogDirs(c *call, req *kmsg.DescribeLogDirsRequest, resp *kmsg.Descr
 		}
 	}
 	for _, t := range distinct(topics, (*engine.Topic).Name) {
+		sizes, err := c.sizesOnDisk(t)
+		if err != nil {
+			dir.ErrorCode, dir.Topics = kafkaStorageError, nil
+			break
+		}
 		topic := kmsg.DescribeLogDirsResponseDirTopic{Topic: t.Name()}
 		for i := range t.Partitions() {
 			if req.Topics == nil || asked[topicPartition{t.Name(), int32(i)}] {
 				topic.Partitions = append(topic.Partitions, kmsg.DescribeLogDirsResponseDirTopicPartition{
-					Partition: int32(i), Size: int64(t.Partition(i).Stats().Bytes),
+					Partition: int32(i), Size: int64(sizes[i]),
 				})
 			}
 		}
@@ -48,6 +53,19 @@ func describeLogDirs(c *call, req *kmsg.DescribeLogDirsRequest, resp *kmsg.Descr
 		}
 	}
 	resp.Dirs = append(resp.Dirs, dir)
+}
+
+// sizesOnDisk leaves out what is only in the tier store, as Kafka does.
+func (c *call) sizesOnDisk(t *engine.Topic) ([]uint64, error) {
+	sizes := make([]uint64, t.Partitions())
+	if c.server.broker.Engine().Manifest(t.ID()).HasEvicted() {
+		note := func(p *engine.Partition) { sizes[p.Stream().Partition] = p.LocalBytes() }
+		return sizes, c.Visit(broker.PartitionsOf(t), note)
+	}
+	for i := range t.Partitions() {
+		sizes[i] = t.Partition(i).Stats().Bytes
+	}
+	return sizes, nil
 }
 
 // describeACLs answers as a Kafka without an authorizer does, at which consoles hide their page of ACLs.

@@ -9,6 +9,7 @@ import (
 
 	"ayder/broker"
 	"ayder/internal/budget"
+	"ayder/internal/record"
 	"ayder/internal/slow"
 	"ayder/netpoll"
 )
@@ -36,6 +37,8 @@ type conn struct {
 
 	session *fetchSession // nil: none
 	reader  *readerConn   // nil unless it has fetched after a restore
+
+	awaitedFromStore map[record.Stream]bool // see fetchFromStore
 
 	// For a consumer with a rack.
 	followerPick uint64      // chooses among the followers; 0: none yet

@@ -1,12 +1,14 @@
 package kafka
 
 import (
+	"errors"
 	"math"
 	"sort"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/broker"
+	"ayder/broker/problem"
 	"ayder/engine"
 )
 
@@ -163,6 +165,8 @@ func (c *call) endOfEpoch(e leaderEpochs, p *engine.Partition, asked int32) (epo
 			stored := c.storedRange(r, p)
 			found, frameMs, damage := stored.FirstMessageFrom(fork)
 			switch {
+			case errors.Is(damage, problem.TierUnavailable): // the client asks again
+				return damage
 			case damage == nil && (found == stored.Next || frameMs > next.AfterMs):
 				first = found
 			case next.RestoredMs != 0: // A fetch will tell of the damage, if the consumer has yet to read there.

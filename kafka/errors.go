@@ -106,6 +106,7 @@ var codes = []struct {
 	{problem.DiskFull, kafkaStorageError},
 	{problem.MemoryFull, policyViolation},
 	{problem.Damaged, kafkaStorageError},
+	{problem.TierUnavailable, kafkaStorageError},
 	{problem.UnknownTopic, unknownTopicOrPartition},
 	{problem.UnknownPartition, unknownTopicOrPartition},
 	{problem.MissingTopic, invalidTopic},

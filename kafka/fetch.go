@@ -60,6 +60,8 @@ type fetch struct {
 	missing int  // while it waits: how many bytes must come for it to look again
 	timer   broker.Timer
 
+	storeAnswered bool // since it last looked at its evicted partitions
+
 	// What was read.
 	out               []byte
 	full              bool // there is more than was taken
@@ -83,6 +85,7 @@ type read struct {
 	partition    *engine.Partition
 	stats        engine.Stats // when it was read
 	err          error
+	postponed    bool   // its records have yet to come from the tier store
 	backlog      int    // bytes, as estimated, that the client allows of it
 	from, to     int    // of its records in out
 	next         uint64 // the offset after them
@@ -272,6 +275,7 @@ func (f *fetch) read() {
 	if a := f.conn.prefetch; a != nil && a.tryServe(f) {
 		return
 	}
+	f.fetchEvicted()
 	backlog, least, most := f.measure()
 	limit := most
 	if !f.skippedPartition {
@@ -342,7 +346,7 @@ func (f *fetch) measure() (backlog, first, most int) {
 	return backlog, first, min(most, max(f.maxBytes, 1))
 }
 
-func (r *read) hasRecords() bool { return r.err == nil && r.offset < r.stats.Next }
+func (r *read) hasRecords() bool { return r.err == nil && !r.postponed && r.offset < r.stats.Next }
 
 // recordBytes is the average size in a partition that has records.
 func (r *read) recordBytes() int { return int(r.stats.Bytes/(r.stats.Next-r.stats.Floor)) + 1 }
@@ -355,7 +359,7 @@ func (f *fetch) due() bool {
 }
 
 func (f *fetch) failed() bool {
-	return slices.ContainsFunc(f.reads, func(r read) bool { return r.err != nil })
+	return slices.ContainsFunc(f.reads, func(r read) bool { return r.err != nil && !isStoreError(r.err) })
 }
 
 // awaitMemory reports whether the fetch has memory for n bytes. If not, it runs again when it has, or it is answered
@@ -495,8 +499,10 @@ func (f *fetch) collect(reader broker.Reader, out []byte, limit int, block bool)
 		switch {
 		case errors.Is(err, broker.ErrCold) || (missing && !block):
 			return broker.ErrCold
+		case err != nil && r.to == r.from && f.isEvicted(r):
+			r.err = storeError{broker.ReadProblem(err)}
 		case err != nil && r.to == r.from:
-			r.err = problem.Damaged.With("%v", err)
+			r.err = broker.ReadProblem(err)
 		case missing:
 			r.err = f.conn.loop.server.broker.WhyMissing(r.partition.Stream(), next)
 		}
@@ -514,6 +520,9 @@ func (f *fetch) collectFrom(
 	next = r.offset
 	epochs := epochsOfRecords(f.conn.loop.server.broker.NumberedEpochs(), r.partition)
 	reader = f.keepCompressed(reader, r)
+	if block && f.isEvicted(r) {
+		reader = f.conn.loop.server.broker.WaitingOnlyIf(reader, func() bool { return f.messages == 0 })
+	}
 	whole := f.takesWholeSections()
 	_, err = reader.Read(r.partition.Stream(), next, r.stats.Next, block, func(sec record.Section) bool {
 		if sec.Count == 0 { // a gap that a repair has left
@@ -556,6 +565,9 @@ func (f *fetch) collectFrom(
 		full = full || (whole && sec.Count > 0 && next < r.stats.Next && len(w.Out) >= ends[2])
 		return !full
 	})
+	if errors.Is(err, broker.ErrFetching) {
+		return next, true, nil
+	}
 	return next, full, err
 }
 
@@ -577,6 +589,9 @@ func (f *fetch) wait(missing int, until int64) {
 	}
 	if f.request.Follower { // nothing tells a follower that it has fallen behind
 		until = min(until, f.conn.loop.net.Now()+int64(followerLagMax))
+	}
+	if f.storeAnswered && f.idle { // while a worker had the fetch
+		f.storeAnswered, until = false, f.conn.loop.net.Now()
 	}
 	l.SetTimer(&f.timer, until, func(int64) { f.wake() })
 	l.Counters().Waiting.Add(1)

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"ayder/broker"
 )
@@ -29,8 +30,11 @@ func (f *fetch) prefetchNext(asked *fetch) {
 	for i := range p.reads {
 		p.reads[i].offset = f.reads[i].next
 	}
+	if f.failed() || c.net.Closed() || p.fetchEvicted() {
+		return
+	}
 	backlog, least, most := p.measure()
-	if backlog < most || least > most || most <= fetchBytesInline || f.failed() || c.net.Closed() {
+	if backlog < most || least > most || most <= fetchBytesInline {
 		return
 	}
 	c.prefetch = p
@@ -73,7 +77,7 @@ func (p *prefetch) tryServe(f *fetch) bool {
 	switch f.expected = p.matches(f); {
 	case f.expected && p.working:
 		p.waiter = f
-	case f.expected && p.answer != nil && !p.failed():
+	case f.expected && p.answer != nil && !slices.ContainsFunc(p.reads, func(r read) bool { return r.err != nil }):
 		p.conn.prefetch = nil
 		p.conn.loop.broker.StopTimer(&p.expiry)
 		binary.BigEndian.PutUint32(p.answer[sizeBytes:], uint32(f.header.correlation))

@@ -38,7 +38,8 @@ const (
 	fetchWaitMax       = time.Minute
 	fetchMemoryWaitMin = time.Second // or a client that asks not to wait would spin, and never get to the queue's front
 
-	prefetchTTL = 500 * time.Millisecond // for a client that is decoding the answer before it
+	fetchStoreWait = 500 * time.Millisecond // for the tier store, however little the client would wait; Kafka's default
+	prefetchTTL    = 500 * time.Millisecond // for a client that is decoding the answer before it
 )
 
 // Limits of fetch sessions.

@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ayder/broker"
-	"ayder/broker/problem"
 	"ayder/engine"
 )
 
@@ -83,7 +82,7 @@ func (c *call) offsetAt(p *engine.Partition, atMs int64) (listedOffset, error) {
 			offset, timeMs, err = broker.FirstSince(r, p.Stream(), stats.Floor, stats.Next, uint64(atMs))
 		}
 		if err != nil {
-			return problem.Damaged.With("%v", err)
+			return broker.ReadProblem(err)
 		}
 		if offset < stats.Next {
 			epoch, _ := epochs.epochAt(c.storedRange(r, p), offset)
@@ -348,7 +347,13 @@ func (c *call) findEpochs(topics map[*engine.Partition]string, all commits) erro
 		for p, topic := range topics {
 			index := int32(p.Stream().Partition)
 			if at, has := all[topic][index]; has {
-				at.epoch = c.server.epochs.find(epochsOfRecords(log, p), c.storedRange(r, p), max(at.Offset, 1)-1)
+				epochs, stored := epochsOfRecords(log, p), c.storedRange(r, p)
+				// Monitors of lag must not wait for the tier store. A commit without an epoch only goes unchecked.
+				if offset := max(max(at.Offset, 1)-1, stored.Earliest); offset < p.FirstLocal() {
+					at.epoch, _ = c.server.epochs.get(p.Stream(), offset, epochs.present())
+				} else {
+					at.epoch = c.server.epochs.find(epochs, stored, offset)
+				}
 				all[topic][index] = at
 			}
 		}
