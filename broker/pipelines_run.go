@@ -62,7 +62,8 @@ type pipeline struct {
 
 	state, reason string
 	failedBy      *eval.MessageID
-	startAfter    int64 // while it waits for memory
+	startAfter    int64            // while it waits for memory
+	unreadable    *eval.Unreadable // that has stopped it, until it has got further
 	pipelineReport
 }
 
@@ -165,6 +166,7 @@ func (r *pipelines) update(of *engine.Pipeline) *pipeline {
 		}
 		p.Pipeline, p.notified = of, true
 		p.restart.WantedBytes, p.startAfter = 0, 0
+		p.unreadable = nil
 	}
 	return p
 }
@@ -249,7 +251,10 @@ func (p *pipeline) wait(reason string) {
 func (p *pipeline) onError(err error) {
 	failure, failed := errors.AsType[*eval.Failure](err)
 	shortage, short := errors.AsType[*eval.MemoryShortage](err)
+	unreadable, evicted := errors.AsType[*eval.Unreadable](err)
 	switch {
+	case evicted:
+		p.awaitStore(unreadable)
 	case failed && p.executor.Spec().Revision < p.Spec().Revision: // it was replaced meanwhile
 		p.wait("")
 	case failed:
@@ -311,7 +316,7 @@ func (p *pipeline) start() bool {
 	}
 	if p.executor == nil {
 		into := l.engine.Partition(p.Spec().Into)
-		if into == nil || l.net.Now() < p.startAfter {
+		if into == nil || l.net.Now() < p.startAfter || !p.storeIsBack() {
 			return false
 		}
 		progress := l.shard.Steps().Progress(into, p.ID())
@@ -346,6 +351,9 @@ func (p *pipeline) onWorkDone(executor *eval.Executor, r eval.Result) {
 	p.state, p.reason = stateRunning, ""
 	p.restart.WantedBytes = 0
 	p.step = r.Step
+	if r.Step != nil || !r.More {
+		p.unreadable = nil
+	}
 	if r.Letters != nil {
 		p.letters = &pipelineLetters{DeadLetters: r.Letters}
 	}

@@ -45,7 +45,7 @@ type Executor struct {
 	usedBytes    int   // of the messages read, the rows made and the state freed since the last release
 	releaseAfter int64 // the earliest time for the next
 
-	reader  Reader // of the worker that has the executor
+	reader  *pipeReader
 	message query.Message
 	emit    func(query.Row) // takeRow, bound once: each method value that an operator gets is an allocation
 }
@@ -102,7 +102,7 @@ func NewExecutor(env *Env, p *engine.Pipeline, from engine.PipelineProgress) *Ex
 		claim: memoryClaim{budget: env.StateMemory, tenant: p.Spec().Creator.Tenant},
 		steps: from.Steps, journalNext: from.JournalNext, lost: from.Lost,
 	}
-	r.emit = r.takeRow
+	r.emit, r.reader = r.takeRow, &pipeReader{executor: r}
 	return r
 }
 
@@ -131,7 +131,7 @@ func (r *Executor) Work(w *Worker, done func(Result)) {
 	}
 	began, produced := netpoll.Now(), env.Produced()
 	done(r.work(w))
-	env.pauseForProducers(factor*(netpoll.Now()-began), produced)
+	env.pauseForProducers(factor*(netpoll.Now()-max(began, w.began)), produced) // as in Task.pause
 }
 
 // work recovers a part of the state, or makes a step. A bug fails the pipeline, not the process.
@@ -142,8 +142,10 @@ func (r *Executor) work(w *Worker) (result Result) {
 				"pipeline", r.pipe.Spec().Name, "panic", p, "stack", string(debug.Stack()))
 			result = Result{Err: failPipe("it hit a server bug; see the server's log")}
 		}
+		result.Err = r.reader.explain(result.Err)
 	}()
-	r.reader, r.retryAt = w.readers[0], 0
+	r.reader.Reader, r.reader.failed = w.readers[0], nil
+	r.retryAt = 0
 	r.resting = false
 	if r.found == nil {
 		r.begin()

@@ -2,8 +2,10 @@ package eval
 
 import (
 	"bytes"
+	"errors"
 	"math"
 
+	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/codec"
 	"ayder/query"
@@ -37,6 +39,9 @@ func (r *Executor) recoverSome() error {
 	err := r.recoverNext()
 	if err == nil && r.op != nil && r.recovery != nil {
 		err = r.checkMemory()
+	}
+	if errors.Is(err, problem.TierUnavailable) {
+		return err
 	}
 	if err != nil && r.discards() && v.begun { // also for a damaged segment, which waiting does not heal
 		r.env.Logger.Warn("pipeline discards a state that it cannot load; its last dead letters may be missing",
@@ -165,7 +170,9 @@ func (r *Executor) endRecovery() error {
 		r.counts = c.Counts()
 	}
 	if !v.Journaled && v.Steps > 0 && r.windows != nil {
-		r.noteOldStamps()
+		if err := r.noteOldStamps(); err != nil {
+			return err
+		}
 	}
 	// Without the lost messages, windows may still be open whose rows were written.
 	for i := 0; r.lostInReplay > 0 && v.Journaled && r.windows != nil && i < len(r.pipe.Spec().Inputs); i++ {

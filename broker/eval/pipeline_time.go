@@ -1,10 +1,12 @@
 package eval
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"time"
 
+	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/netpoll"
 )
@@ -104,18 +106,25 @@ func (r *Executor) noteTime(s *pipeSource, c *pipeCursor) {
 }
 
 // noteOldStamps looks at the last message that was read of each partition, since steps of the old format do not say
-// whose timestamps they had. One that cannot be read says nothing.
-func (r *Executor) noteOldStamps() {
+// whose timestamps they had. One that is damaged says nothing.
+func (r *Executor) noteOldStamps() error {
 	r.clockMs, r.logMs = r.env.Stamp(), r.env.Now()
 	for i := range r.sources {
 		s := &r.sources[i]
 		for _, c := range s.cursors {
+			if c.read == 0 {
+				continue
+			}
 			last := scanPage{large: 1}
-			if c.read > 0 && r.fill(&last, c.between(c.read-1, c.read, false), 1, 1) == nil && last.messages != nil {
+			switch err := r.fill(&last, c.between(c.read-1, c.read, false), 1, 1); {
+			case errors.Is(err, problem.TierUnavailable):
+				return err
+			case err == nil && last.messages != nil:
 				r.noteStamp(s, &last.messages[0])
 			}
 		}
 	}
+	return nil
 }
 
 // noteStamp notes a timestamp that the server's clock cannot have given.

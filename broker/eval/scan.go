@@ -251,7 +251,7 @@ func (p *scanPage) fill(r Reader, at *extent, most, mostBytes int, pass func() e
 		})
 		err, p.malformed = cmp.Or(err, p.malformed), nil
 		if err != nil {
-			return problem.Damaged.With("%v", err)
+			return ReadProblem(err)
 		}
 		if len(p.messages) == had && at.next < at.end {
 			if err := pass(); err != nil {

@@ -142,7 +142,8 @@ func (t *Task) pause() {
 		t.report()
 	}
 	before := t.env.Produced()
-	t.env.pauseForProducers(queryPauseFactor*(at-t.resumed), t.produced)
+	worked := at - max(t.resumed, t.worker.began) // a wait for the tier store begins a new turn
+	t.env.pauseForProducers(queryPauseFactor*worked, t.produced)
 	// Producers that were busy during this pause always get the next one too: if they produce nothing while we work, it
 	// may be because we have their processor.
 	if t.produced = t.env.Produced(); t.produced >= before+queryPauseFactor {

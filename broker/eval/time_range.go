@@ -3,7 +3,6 @@ package eval
 import (
 	"math"
 
-	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
 )
@@ -138,7 +137,7 @@ func (s *scan) seek(at *extent, sinceMs uint64, wanted func(offset, timeMs, stor
 		if err != nil && s.engine.TopicByID(at.stream.Topic) == nil {
 			return at.end, s.topicDeleted(at)
 		} else if err != nil {
-			return at.end, problem.Damaged.With("%v", err)
+			return at.end, ReadProblem(err)
 		}
 		from = next
 	}
