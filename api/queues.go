@@ -70,6 +70,8 @@ func take(l *loop, x *exchange) (reply, error) {
 		return w.awaitJob(), nil
 	case x.wait.ack != nil: // which is in the last batch, or in one before it
 		return reply{}, w.queue.AfterCommit(l.broker.LastBatch())
+	case got.Unreadable != nil:
+		return reply{}, got.Unreadable
 	}
 	return reply{status: 200, body: l.body}, nil
 }

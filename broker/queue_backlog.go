@@ -109,6 +109,7 @@ type tallier struct {
 	delays  []engine.Range // see Partition.Delays; those behind are dropped
 	passed  func(from, to uint64) int
 	nowMs   uint64
+	leadMs  uint64
 	dueMs   func(m *record.Record, frameMs uint64) (ms uint64, isJob bool)
 	tallies []tally
 }
@@ -131,6 +132,7 @@ func (w *tallier) cover(r engine.Range, old []tally) (whole bool) {
 }
 
 func (w *tallier) read(at, end uint64) (whole bool) {
+	whole = true
 	for at = w.skipPlain(at, end); at < end; {
 		floor, _ := w.engine.FloorOf(w.stream)
 		if at = w.engine.SkipGaps(w.stream, max(at, floor)); at >= end {
@@ -138,6 +140,11 @@ func (w *tallier) read(at, end uint64) (whole bool) {
 		}
 		if w.reader == nil || w.ctx.Err() != nil {
 			return false
+		}
+		if local := min(w.engine.LocalFloor(w.stream), end); at < local {
+			whole = w.coverEvicted(at, local) && whole
+			at = w.skipPlain(local, end)
+			continue
 		}
 		// One section at a time, because the log fetches ahead for a longer range.
 		from := at
@@ -151,7 +158,7 @@ func (w *tallier) read(at, end uint64) (whole bool) {
 			return false
 		}
 	}
-	return true
+	return whole
 }
 
 func (w *tallier) readSection(sec *record.Section, at, end uint64) (next uint64) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"strconv"
 	"time"
 
@@ -83,6 +84,7 @@ func (q *Queue) moveDeadLetters() {
 	c, cancel := l.NewCall(Request{Access: LeaderOnly})
 	w := deadLetterWriter{
 		Call: c, queue: q.group, topic: t, group: q.group.Name(), deadTopic: q.group.Settings().DeadTopic,
+		localFirst: m.err != nil,
 	}
 	m.running = true
 	go func() {
@@ -115,6 +117,7 @@ type deadLetterWriter struct {
 	term                    uint32 // of into's loop, noted before into is read
 	id                      uint64 // the group's
 	exhausted               []engine.Exhausted
+	localFirst              bool // the last move has failed, perhaps for want of the tier store
 	written                 []engine.Receipt
 	firstOffset, nextOffset uint64 // of the written letters
 }
@@ -219,6 +222,12 @@ func (w *deadLetterWriter) list() error {
 		for _, m := range d.Exhausted(deadLettersMax) {
 			if !d.Drop(m.QueueRef) {
 				w.exhausted = append(w.exhausted, m)
+			}
+		}
+		evicted := func(m engine.Exhausted) bool { return m.Offset < w.broker.Engine().LocalFloor(m.Stream) }
+		if w.localFirst {
+			if local := slices.DeleteFunc(slices.Clone(w.exhausted), evicted); len(local) > 0 {
+				w.exhausted = local
 			}
 		}
 	})

@@ -24,6 +24,7 @@ type queueMessages struct {
 	message  record.Record
 	frameMs  uint64 // of message
 	leftOut  int    // of message
+	whole    []byte // of message
 	delivery Delivery
 }
 
@@ -39,7 +40,8 @@ type copiedRow struct {
 	encoded []byte
 	count   uint64
 	frameMs uint64
-	leftOut int // bytes of the value of a single message, which encoded lacks
+	leftOut int    // bytes of the value of a single message, which encoded lacks
+	whole   []byte // that message with its value, if it is evicted; never changed
 }
 
 // own returns a copy of one message that does not alias the log. A large value stays there.
@@ -65,7 +67,7 @@ func (q *Queue) countMessages() {
 	}
 	size += max(c.hot.bytes, cap(c.buffer))
 	for _, m := range c.due {
-		size += len(m.encoded)
+		size += len(m.encoded) + len(m.whole)
 	}
 	qs.readAheadBytes, c.bytes = qs.readAheadBytes+size-c.bytes, size
 }
@@ -90,6 +92,7 @@ func (qs *queues) spareBytes() int {
 // decode returns the first message in b, valid until the next call.
 func (c *queueMessages) decode(b copiedRow) *record.Record {
 	c.frameMs, c.leftOut = b.frameMs, b.leftOut
+	c.whole = b.whole
 	section := record.Section{Type: record.SectionRecords, Body: b.encoded}
 	if it := section.Records(); !it.Read(&c.message) {
 		return nil
@@ -125,11 +128,21 @@ func (a *readAheadRows) seek(ref engine.QueueRef) *copiedRow {
 }
 
 // message returns a message that Next has named, the first of so many that are wanted. Nil without an error: look
-// again once nothing is being read.
+// again once nothing is being read, or at once if the group now passes over it.
 func (q *Queue) message(ref engine.QueueRef, isNew bool, wanted int, nowMs uint64) (m *record.Record, err error) {
 	c, r := &q.messages, &q.messages.reader
 	r.Reader = q.loop.reader
 	switch {
+	case q.isEvicted(ref):
+		if isNew {
+			m = c.find(ref)
+		} else {
+			m = c.decode(c.due[ref])
+		}
+		if m != nil && (c.leftOut == 0 || c.whole != nil) {
+			return m, nil
+		}
+		return nil, q.loadEvicted(ref, isNew, nowMs)
 	case !isNew && c.due[ref].count > 0:
 		return c.decode(c.due[ref]), nil
 	case !isNew:
@@ -143,7 +156,7 @@ func (q *Queue) message(ref engine.QueueRef, isNew bool, wanted int, nowMs uint6
 	default:
 		if m = c.find(ref); m == nil && !c.loading {
 			delete(c.cold, ref.Stream)
-			c.hot, err = readAhead(r, ref, q.end(ref), 0, &c.buffer)
+			c.hot, err = readAhead(r, ref, q.end(ref), 0, queueReadBytes, &c.buffer)
 			q.countMessages()
 			q.loop.queues.countCopy(len(c.buffer))
 			m = c.find(ref)
@@ -173,20 +186,43 @@ func (b *Broker) unreadable(ref engine.QueueRef, err error) error {
 	case !errors.Is(why, problem.Damaged):
 		return nil
 	case err != nil:
-		return problem.Damaged.With("%v", err)
+		return ReadProblem(err)
 	}
 	return why
 }
 
 // load has a worker read a message from the disk, and with it those that are likely to be taken next.
 func (q *Queue) load(ref engine.QueueRef, isNew bool, nowMs uint64) error {
-	c := &q.messages
+	err := q.startLoad(ref, isNew, nowMs, func(err error) {
+		q.messages.loading = false
+		q.resumeTakes(err)
+	})
+	q.messages.loading = err == nil
+	return err
+}
+
+// startLoad calls done on the loop, unless it returns an error.
+func (q *Queue) startLoad(ref engine.QueueRef, isNew bool, nowMs uint64, done func(error)) error {
+	c, b := &q.messages, q.loop.broker
+	evicted := q.isEvicted(ref)
 	var ahead readAheadRows
 	var due map[engine.QueueRef]copiedRow
 	end, spare := q.end(ref), q.loop.queues.spareBytes()/(2*max(q.group.Lanes(), len(c.cold)+1))
 	cost := q.loop.broker.ReadCost(ref.Stream, ref.Offset, end, end)
+	enough := queueReadBytes
+	if evicted { // the store's cache may not keep the rest until this partition's next turn
+		spare = min(spare, queueStoreReadBytes)
+		enough = max(enough, spare)
+	}
 	job := func(r Reader) (err error) {
-		ahead, err = readAhead(r, ref, end, spare, nil)
+		ahead, err = readAhead(b.waitingOnce(r, evicted), ref, end, spare, enough, nil)
+		if evicted && len(ahead.rows) > 0 && ahead.rows[0].leftOut > 0 {
+			if ahead.rows[0], err = withValue(r, ref, ahead.rows[0]); ahead.rows[0].whole == nil {
+				ahead.rows = nil
+			} else {
+				ahead.bytes += len(ahead.rows[0].whole)
+			}
+		}
 		return err
 	}
 	if !isNew {
@@ -194,12 +230,14 @@ func (q *Queue) load(ref engine.QueueRef, isNew bool, nowMs uint64) error {
 		cost = ReadCost(len(others)+1) * q.loop.broker.ReadCost(ref.Stream, ref.Offset, end, 1)
 		job = func(r Reader) (err error) {
 			slices.SortFunc(others, engine.QueueRef.Compare)
-			due, err = readSome(r, slices.Insert(others, 0, ref), true)
+			due, err = readSome(b.waitingOnce(r, evicted), slices.Insert(others, 0, ref), true)
+			if evicted && due[ref].leftOut > 0 {
+				due[ref], err = withValue(r, ref, due[ref])
+			}
 			return err
 		}
 	}
-	err := q.loop.OffloadRead(cost, job, func(err error) {
-		c.loading = false
+	return q.loop.OffloadRead(cost, job, func(err error) {
 		q.markDirty()
 		switch {
 		case len(ahead.rows) > 0:
@@ -207,22 +245,27 @@ func (q *Queue) load(ref engine.QueueRef, isNew bool, nowMs uint64) error {
 				c.cold = map[record.Stream]*readAheadRows{}
 			}
 			c.cold[ref.Stream], err = &ahead, nil
+			if evicted && c.hot.at.Stream == ref.Stream { // it may have the message without its value
+				c.hot = readAheadRows{}
+			}
 		case due[ref].count > 0:
 			c.due, err = due, nil
+		case errors.Is(err, ErrFetching): // it was evicted just now
+			err = nil
 		default:
 			err = q.loop.broker.unreadable(ref, err)
 		}
 		q.countMessages()
-		q.resumeTakes(err)
+		done(err)
 	})
-	c.loading = err == nil
-	return err
 }
 
 // readAhead copies a run of messages from ref to before end, as far as they follow each other and fit queueReadBytes.
-// Within spare bytes it goes on to that size, and then to the end of the section, which the disk gives only as a whole.
-// It overwrites the buffer; without one it may block.
-func readAhead(r Reader, ref engine.QueueRef, end uint64, spare int, buffer *[]byte) (a readAheadRows, err error) {
+// Within spare bytes it goes on until it has enough, and then to the end of the section, which the disk gives only as a
+// whole. It overwrites the buffer; without one it may block.
+func readAhead(
+	r Reader, ref engine.QueueRef, end uint64, spare, enough int, buffer *[]byte,
+) (a readAheadRows, err error) {
 	next, keep := ref.Offset, bytes.Clone
 	a.at = ref
 	if buffer != nil {
@@ -260,9 +303,9 @@ func readAhead(r Reader, ref engine.QueueRef, end uint64, spare int, buffer *[]b
 			a.bytes += n
 		}
 		if next > first {
-			a.rows = append(a.rows, copiedRow{keep(sec.Body[from:to]), next - first, sec.FrameMs, 0})
+			a.rows = append(a.rows, copiedRow{keep(sec.Body[from:to]), next - first, sec.FrameMs, 0, nil})
 		}
-		return more() && a.bytes < queueReadBytes
+		return more() && a.bytes < enough
 	})
 	return a, err
 }
@@ -290,7 +333,7 @@ func readEach(r Reader, refs []engine.QueueRef, block bool, visit func(engine.Qu
 				if !ok {
 					break
 				}
-				more = visit(refs[done], copiedRow{body[from : from+size], 1, sec.FrameMs, 0})
+				more = visit(refs[done], copiedRow{body[from : from+size], 1, sec.FrameMs, 0, nil})
 				offset, body = refs[done].Offset+1, body[from+size:]
 			}
 			return false

@@ -54,7 +54,7 @@ func (c *Call) countUnread(ctx context.Context, s *QueueStatus, delays map[recor
 	cover := func(r Reader) {
 		whole = true
 		for _, u := range s.Unread {
-			w := tallier{ctx: ctx, reader: r, engine: c.broker.Engine(), stream: u.Stream, nowMs: nowMs}
+			w := tallier{ctx: ctx, reader: r, engine: c.broker.Engine(), stream: u.Stream, nowMs: nowMs, leadMs: leadMs}
 			if u.Stream.Topic == s.state.Topic {
 				w.delays = delays[u.Stream]
 			}

@@ -35,18 +35,24 @@ type Delivery struct {
 	// its Delivery stays valid for Load.
 	Large bool
 	at    engine.QueueRef
+	whole []byte // see copiedRow
 }
 
 // Load reads the whole message, and calls visit with it unless it has been deleted. It blocks.
 func (d Delivery) Load(r Reader, visit func(*Delivery)) error {
-	return readEach(r, []engine.QueueRef{d.at}, true, func(_ engine.QueueRef, m copiedRow) bool {
+	show := func(_ engine.QueueRef, m copiedRow) bool {
 		d.Message = new(queueMessages).decode(m)
-		d.Large = false
+		d.Large, d.whole = false, nil
 		if d.Message != nil {
 			visit(&d)
 		}
 		return false
-	})
+	}
+	if d.whole != nil {
+		show(d.at, copiedRow{encoded: d.whole})
+		return nil
+	}
+	return readEach(r, []engine.QueueRef{d.at}, true, show)
 }
 
 // Taken is the result of a take.
@@ -55,6 +61,10 @@ type Taken struct {
 	Batch   *record.Batch // nobody may see the messages before this is committed
 	UntilMs uint64        // when their lease ends, by the wall clock
 	Limit   string        // the limit that keeps further messages back, if one does
+
+	// Unreadable is why evicted messages are passed over, if nothing was taken. The group tries again by itself, and
+	// wakes a Taker for that.
+	Unreadable error
 }
 
 // Take leases messages and hands each to deliver. It returns a *Wait if it has taken nothing although there may be
@@ -75,8 +85,14 @@ func (q *Queue) Take(want Take, deliver func(*Delivery)) (got Taken, err error) 
 		}
 	}
 	d := q.group.Dispatcher()
-	if !q.ready() {
+	switch {
+	case q.ready():
+	case d.Stopped():
 		return Taken{Limit: d.Limit()}, nil
+	case q.store.worthWaiting():
+		return got, &Wait{queue: q}
+	default:
+		return Taken{Limit: d.Limit(), Unreadable: q.store.err}, nil
 	}
 	if l.queues.copiedBytes >= queueTurnBytes {
 		return got, &Wait{queue: q}
@@ -127,6 +143,12 @@ func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver fun
 			continue
 		}
 		m, err := q.message(ref, isNew, want.Limit-got.Count, nowMs)
+		if m == nil && err == nil && q.group.PassesOver(engine.QueueSource{Stream: ref.Stream, New: isNew}) {
+			passed++
+			if _, _, others := d.Next(nowMs); others {
+				continue
+			}
+		}
 		if m == nil {
 			return got, cmp.Or[error](err, &Wait{queue: q})
 		}
@@ -161,7 +183,7 @@ func (q *Queue) offer(
 ) bool {
 	out := &q.messages.delivery
 	*out = Delivery{Partition: ref.Stream.Partition, Offset: ref.Offset, Message: m, at: ref}
-	out.Large = q.messages.leftOut > 0
+	out.Large, out.whole = q.messages.leftOut > 0, q.messages.whole
 	if t := q.loop.engine.TopicByID(q.group.Host().Stream().Topic); t != nil {
 		out.Topic = t.Name()
 	}

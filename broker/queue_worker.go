@@ -24,6 +24,7 @@ type Worker struct {
 	// The loop writes these, and then wakes the worker.
 	gone, paused atomic.Bool
 	waits        atomic.Bool // taker is in line, so a take would find nothing
+	unreadable   atomic.Pointer[problem.Error]
 
 	// These belong to the loop.
 	taker Taker
@@ -111,6 +112,9 @@ func (w *Worker) Gone() bool { return w.gone.Load() }
 // Paused reports whether the group is paused.
 func (w *Worker) Paused() bool { return w.paused.Load() }
 
+// Unreadable returns why the last takes have passed over evicted messages, or nil. Any goroutine may call it.
+func (w *Worker) Unreadable() *problem.Error { return w.unreadable.Load() }
+
 // Wake ends the current Sleep, or else the next one. Any goroutine may call it.
 func (w *Worker) Wake() {
 	select {
@@ -165,6 +169,11 @@ func (w *Worker) Take(want Take, claim func() *budget.Claim) ([]Job, error) {
 	err := w.write(w.call, func(q *Queue) (command, error) {
 		now := time.Now()
 		got, err := q.Take(want, func(d *Delivery) { jobs = append(jobs, Job{d.clone(), now, claim()}) })
+		if q.store.err != nil {
+			w.unreadable.Store(problem.From(q.store.err))
+		} else if err == nil {
+			w.unreadable.Store(nil)
+		}
 		if err == nil && !full && (got.Count == 0 || !q.ready()) && !w.waits.Swap(true) {
 			q.Await(&w.taker, func() {
 				w.waits.Store(false)

@@ -50,6 +50,7 @@ type Queue struct {
 	subscriptions []Subscription
 	parkedTakes   []ParkedTask // takes that continue once nothing is being read
 	messages      queueMessages
+	store         storeReads
 	move          deadLetterMove
 	worker        *Worker // may be nil
 }
@@ -336,7 +337,11 @@ func (q *Queue) maintain() {
 	} else {
 		q.sweepAgain()
 	}
-	if !q.messages.loading {
+	switch {
+	case q.messages.loading:
+	case q.awaitsStore():
+		q.subscribe() // for the parked takes, which any other partition may serve
+	default:
 		q.resumeTakes(nil)
 	}
 	if !q.group.Exists() {
@@ -388,8 +393,9 @@ func (q *Queue) releaseIfIdle() {
 // close forgets q, unless something still refers to it.
 func (q *Queue) close() {
 	if q.takers.Len() == 0 && len(q.parkedTakes) == 0 && !q.messages.loading && !q.move.running && !q.dirty &&
-		q.worker == nil {
+		q.worker == nil && len(q.store.running) == 0 {
 		q.unsubscribe()
+		q.forgetStoreFailures()
 		q.forgetMessages()
 		q.loop.StopTimer(&q.timer)
 		delete(q.loop.queues.active, q.group)
@@ -426,7 +432,8 @@ func (q *Queue) dropGone() error {
 func (q *Queue) setTimer() {
 	d, nowMs := q.dispatcher()
 	at := d.NextExpiry()
-	if due := d.NextDue(); q.takers.Len() > 0 && due != 0 && !d.Stopped() && (at == 0 || due < at) {
+	wanted := q.takers.Len() > 0 || (len(q.parkedTakes) > 0 && q.store.worthWaiting() && !q.messages.loading)
+	if due := d.NextDue(); wanted && due != 0 && !d.Stopped() && (at == 0 || due < at) {
 		at = due
 	}
 	if at == 0 {

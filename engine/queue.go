@@ -133,6 +133,8 @@ func (s *Shard) Queues() *Queues { return &s.queues }
 type Queue struct {
 	Tag any // belongs to whoever drives the shard
 
+	passedOver map[QueueSource]bool // see PassOver
+
 	slot       int // in Queues.list
 	host       *Partition
 	state      QueueState    // what was applied; its ID is 0 while the creation is in flight

@@ -118,7 +118,7 @@ func (d *Dispatcher) earliest(state jobState) (ref QueueRef, dueMs uint64) {
 	dueMs = heldMs
 	if d.state.counts[state] > 0 {
 		for l := range d.state.allLanes {
-			if ms := l.jobs.dueMs(state); ms < dueMs {
+			if ms := l.jobs.dueMs(state); ms < dueMs && (state != jobWaiting || !d.passesOver(l, false)) {
 				first, dueMs = l, ms
 			}
 		}
@@ -131,10 +131,14 @@ func (d *Dispatcher) earliest(state jobState) (ref QueueRef, dueMs uint64) {
 
 // due returns the waiting job that has been due for longest, if any is.
 func (d *Dispatcher) due(nowMs uint64) (ref QueueRef, ok bool) {
-	if d.dueFromMs <= nowMs {
-		ref, d.dueFromMs = d.earliest(jobWaiting)
+	if d.dueFromMs > nowMs {
+		return ref, false
 	}
-	return ref, d.dueFromMs <= nowMs
+	ref, dueMs := d.earliest(jobWaiting)
+	if len(d.queue.passedOver) == 0 { // or one of those may be earlier
+		d.dueFromMs = dueMs
+	}
+	return ref, dueMs <= nowMs
 }
 
 // finish removes a job, and frees its key for the next one.
@@ -207,10 +211,10 @@ func (d *Dispatcher) Next(nowMs uint64) (ref QueueRef, isNew, ok bool) {
 	for range len(t.partitions) + len(s.dead) {
 		d.turn %= len(t.partitions) + len(s.dead)
 		if d.turn < len(t.partitions) {
-			if l := &s.lanes[d.turn]; l.next < t.partitions[d.turn].Next() {
+			if l := &s.lanes[d.turn]; l.next < t.partitions[d.turn].Next() && !d.passesOver(l, true) {
 				return QueueRef{l.stream, l.next}, true, true
 			}
-		} else if l := &s.dead[d.turn-len(t.partitions)]; l.next < l.end {
+		} else if l := &s.dead[d.turn-len(t.partitions)]; l.next < l.end && !d.passesOver(l, true) {
 			return QueueRef{l.stream, l.next}, true, true
 		}
 		d.turn, d.run = d.turn+1, 0

@@ -196,7 +196,9 @@ func (s *sender) report() {
 	s.mu.Lock()
 	failing, reason := s.gate.status(s.now(), s.runner.Status().State == broker.RunnerFailing)
 	s.mu.Unlock()
-	switch {
+	switch unreadable := s.worker.Unreadable(); {
+	case unreadable != nil:
+		s.runner.Report(broker.RunnerFailing, unreadable.Message)
 	case failing:
 		s.runner.Report(broker.RunnerFailing, reason)
 	case s.awaitsMemory.Load():
