@@ -34,9 +34,11 @@ func (d *documentTest) tiers() {
 	for _, call := range []documentCall{
 		{503, "POST", path + "/prune", "", ""},
 		{200, "POST", "/broker/topics/tiered.b/produce?partition=0", "v", ""},
+		{200, "PUT", path, `{"local_bytes":"1B"}`, ""}, // it is paused, so its eviction is held up
 		{200, "GET", "/broker/tiers", "", ""},
 		{200, "GET", path, "", ""},
 		{200, "GET", "/broker/topics/tiered.a", "", ""},
+		{200, "PUT", path, `{"local_bytes":0}`, ""},
 		{200, "POST", path + "/resume", "", ""},
 		{200, "POST", path + "/prune", "", ""},
 		{200, "DELETE", path, "", ""},
@@ -46,4 +48,20 @@ func (d *documentTest) tiers() {
 	} {
 		d.call(call)
 	}
+	d.eviction()
+}
+
+// eviction leaves a topic with an evicted message, for the backup's list.
+func (d *documentTest) eviction() {
+	const path = "/broker/topics/evicted"
+	d.call(documentCall{200, "POST", path + "/produce?partition=0", "v", ""})
+	d.call(documentCall{200, "PUT", path + "/tier", `{"local_bytes":"1B"}`, ""})
+	testkit.Eventually(d, "an eviction", func() bool {
+		var status struct{ Evicted bool }
+		r := d.send("GET", path+"/tier", "", "")
+		return r.JSON(&status) == nil && status.Evicted
+	})
+	d.call(documentCall{200, "GET", path, "", ""})
+	d.call(documentCall{200, "GET", "/broker/topics", "", ""})
+	d.call(documentCall{409, "DELETE", path + "/tier", "", ""})
 }
