@@ -63,10 +63,10 @@ func TestMistakesInTieringAreExplained(t *testing.T) {
 		p.do("PUT /broker/topics/t/tier "+body, "error", text)
 	}
 	for line, text := range map[string]string{
-		"t --local 7": "want a duration", "t --upload 10": "want a duration", "t --off --upload 1h": "mutually exclusive",
+		"t --local 7": "want a duration", "t --upload 10": "want a duration",
 		"--off": "needs a topic", "t --prune=false": "nothing to do", "none": "unknown_topic", "table": "compacted",
 		"t?*": "only wildcard", "none --resume": "unknown_topic",
-		"t --local-bytes 1GB --off": "mutually exclusive",
+		"t --local-bytes 1GB --off": "mutually exclusive", "t --off --upload 1h": "mutually exclusive",
 	} {
 		p.has(p.command("", "topic tier "+line), text, "!status 0")
 	}
