@@ -48,7 +48,8 @@ func (n *Node) MajorityReadsTierFile(ctx context.Context, path string) error {
 			voters++
 		}
 		go func() {
-			if err := n.pullTierAnswer(ctx, s, path); s.Suffrage == raft.Voter {
+			err := n.pullTierAnswer(ctx, s, path)
+			if s.Suffrage == raft.Voter {
 				answers <- err
 			}
 		}()

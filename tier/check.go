@@ -68,7 +68,8 @@ func (c *Check) eachEntry(m *engine.Manifest, visit func(*engine.TierFile) error
 		_, err := c.Log.Read(s, number, number+1, true, func(sec record.Section) bool {
 			var entry record.Record
 			records := sec.Records()
-			if records.Skip(int(number - sec.Base)); records.Read(&entry) {
+			records.Skip(int(number - sec.Base))
+			if records.Read(&entry) {
 				f, malformed = engine.ReadTierFile(&entry)
 			}
 			return false

@@ -46,8 +46,11 @@ func (n *node) awaitHeld(text string) tier.Status {
 	})
 }
 
+// editor changes a message and its frame time, or returns false to leave it out.
+type editor func(offset uint64, ms *uint64, m *record.Record) bool
+
 // edited returns a file with right checksums, in which edit has changed or left out messages.
-func edited(t *testing.T, name string, data []byte, edit func(offset uint64, ms *uint64, m *record.Record) bool) []byte {
+func edited(t *testing.T, name string, data []byte, edit editor) []byte {
 	w := parquetfile.NewWriter(name, parquetfile.Limits{})
 	_, err := parquetfile.Read(name, data, 1, func(sec record.Section) error {
 		var m record.Record
@@ -121,17 +124,28 @@ func TestEvictionBySizeStopsAtTheLimit(t *testing.T) {
 }
 
 func TestAFileThatDiffersFromTheLogIsUploadedAgain(t *testing.T) {
-	type edit = func(uint64, *uint64, *record.Record) bool
-	for name, change := range map[string]edit{
-		"value":      func(_ uint64, _ *uint64, m *record.Record) bool { m.Value = m.Value[1:]; return true },
-		"key":        func(_ uint64, _ *uint64, m *record.Record) bool { m.Key, m.HasKey = []byte("k"), true; return true },
-		"timestamp":  func(_ uint64, _ *uint64, m *record.Record) bool { m.TimeMs--; return true },
-		"frame time": func(_ uint64, ms *uint64, _ *record.Record) bool { *ms++; return true },
-		"first":      func(offset uint64, _ *uint64, _ *record.Record) bool { return offset != 0 },
-		"middle":     func(offset uint64, _ *uint64, _ *record.Record) bool { return offset != 5 },
-		"last":       func(offset uint64, _ *uint64, _ *record.Record) bool { return offset != 9 },
-		"a bit":      nil,
-		"missing":    nil,
+	for name, change := range map[string]editor{
+		"value": func(_ uint64, _ *uint64, m *record.Record) bool {
+			m.Value = m.Value[1:]
+			return true
+		},
+		"key": func(_ uint64, _ *uint64, m *record.Record) bool {
+			m.Key, m.HasKey = []byte("k"), true
+			return true
+		},
+		"timestamp": func(_ uint64, _ *uint64, m *record.Record) bool {
+			m.TimeMs--
+			return true
+		},
+		"frame time": func(_ uint64, ms *uint64, _ *record.Record) bool {
+			*ms++
+			return true
+		},
+		"first":   func(offset uint64, _ *uint64, _ *record.Record) bool { return offset != 0 },
+		"middle":  func(offset uint64, _ *uint64, _ *record.Record) bool { return offset != 5 },
+		"last":    func(offset uint64, _ *uint64, _ *record.Record) bool { return offset != 9 },
+		"a bit":   nil,
+		"missing": nil,
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := start(t).withFiles(2)

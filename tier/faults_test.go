@@ -124,7 +124,8 @@ func TestEraseLeavesADamagedOnlyCopy(t *testing.T) {
 	if kept := n.erase(); !strings.Contains(kept, name+" is damaged") {
 		t.Errorf("kept: %q", kept)
 	}
-	if n.awaitLost(1); !bytes.Equal(n.bucket.snapshot()[name], flipped(right)) {
+	n.awaitLost(1)
+	if !bytes.Equal(n.bucket.snapshot()[name], flipped(right)) {
 		t.Fatal("it was replaced")
 	}
 	n.bucket.set(name, right)

@@ -49,7 +49,8 @@ func (s fileSource) open(path string) (*storedFile, error) {
 
 // bytesAt returns bytes that are valid until the next call.
 func (f *storedFile) bytesAt(start, n int64) (_ []byte, err error) {
-	if s := f.source; start < f.at || start+n > f.at+int64(len(f.window)) {
+	s := f.source
+	if start < f.at || start+n > f.at+int64(len(f.window)) {
 		f.window, f.at = nil, start
 		f.window, _, err = objstore.GetRange(s.ctx, s.store, f.Name, start, max(n, s.windowBytes))
 		if err = s.done("read", f.Name, err); err != nil {
@@ -167,7 +168,8 @@ func (s fileSource) verify(
 		problem, err = problemOf(err)
 		return nil, problem, err
 	}
-	if file.window = nil; !file.matches(e, m.Topic, f) {
+	file.window = nil
+	if !file.matches(e, m.Topic, f) {
 		return nil, FileDamaged, nil
 	}
 	return file, "", nil

@@ -70,7 +70,7 @@ func (s *Service) readFooterOf(ctx context.Context, path string) error {
 	return err
 }
 
-// StoreProblem says why this node could not read the leader's store when it was last asked, or is "". It does not block.
+// StoreProblem says why this node could not read the leader's store when last asked, or is "". It does not block.
 func (s *Service) StoreProblem() string {
 	if f := s.answers.failure.Load(); f != nil && s.steady()-f.at < storeProblemLasts {
 		return f.reason

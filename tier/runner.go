@@ -156,7 +156,8 @@ func hasAdvanced(before, after *engine.Manifest) bool {
 func (r *runner) fail(t *topic, err error, advanced bool) {
 	reason, was := err.Error(), t.known().failure
 	t.learn(func(f *facts) { f.failure = reason })
-	if t.retryAt = r.steady(); !advanced {
+	t.retryAt = r.steady()
+	if !advanced {
 		t.retryAt += t.pauses.Next()
 	}
 	r.stats.failures.Add(1)

@@ -138,7 +138,8 @@ func (r *runner) dropDeleted(m *engine.Manifest, f *engine.TierFile) (_ stored, 
 		problem, err := problemOf(err)
 		return stored{problem: problem}, err
 	}
-	if file.window = nil; !file.hasBelow(needed) {
+	file.window = nil
+	if !file.hasBelow(needed) {
 		return stored{bytes: uint64(file.size), messages: e.messages}, nil
 	}
 	data, err := e.writer.Close()
