@@ -9,10 +9,12 @@ import (
 	"ayder/internal/record"
 )
 
-// skip moves the end of a partition up to next.
+// skip moves the end of a partition up to next. The messages in between may be in the tier store, so retention must
+// take them to be as young as they can be.
 func (v *Salvager) skip(p *Partition, next uint64) {
 	if p.rocket == nil && next > p.Next() {
-		p.openIndex(p.owner.timeMs)
+		index := p.openIndex(p.owner.timeMs)
+		index.lastMs = max(index.lastMs, p.owner.timeMs, v.frameMs)
 		p.next.Store(next)
 		p.assigned = next
 		p.asOf.Store(v.index)

@@ -20,6 +20,7 @@ import (
 type Salvager struct {
 	*Engine
 	index   uint64 // of the frame being applied; in Finish, one above the log's end
+	frameMs uint64 // the time of the last frame that was begun
 	held    map[record.Stream]heldRecords
 	lacking []Range  // see NoteMissing
 	dropped []uint64 // indexes of frames with a command that depended on a missing one
@@ -120,7 +121,7 @@ func (v *Salvager) NotePresent(f record.Frame) error {
 
 // Apply applies the next frame that there is. An error means that its records contradict the state.
 func (v *Salvager) Apply(f record.Frame) error {
-	v.index = f.Index
+	v.index, v.frameMs = f.Index, f.TimeMs
 	it := f.Iter()
 	for sec, ok := it.Next(); ok; sec, ok = it.Next() {
 		err := handlerOf(&sec).salvage(v, section{Section: sec, index: f.Index, timeMs: f.TimeMs})

@@ -230,3 +230,20 @@ func TestARepairDeletesAgainWhatTheFilesHaveLost(t *testing.T) {
 		t.Errorf("messages are kept from %d on, and their files are deleted up to 3", p.Floor())
 	}
 }
+
+func TestARepairDoesNotAgeEvictedMessages(t *testing.T) {
+	w := newWorld(t, Config{})
+	p := w.topic("t", 1).Partition(0)
+	w.do(tierTopic("t", &TierSettings{LocalMs: 1}))
+	for _, pauseMs := range []uint64{0, 1_000_000, 5000} {
+		w.later(pauseMs)
+		w.many(p, "", "a")
+		w.commit()
+	}
+	w.do(beginUpload(1, 2), finishUpload(1),
+		changeHead(1, func(m *Manifest) { m.Evicted, m.Local = 1, []Mark{{2, 50}} }))
+	w.repairedTiers(3, 0, 4) // the second message is only in the file
+	if floor := partitionT(w.e).index.expired(Policy{TTLMs: 500_000}, 3, w.now, 0, nil); floor > 1 {
+		t.Errorf("retention deletes up to offset %d", floor)
+	}
+}
