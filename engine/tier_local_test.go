@@ -247,3 +247,26 @@ func TestARepairDoesNotAgeEvictedMessages(t *testing.T) {
 		t.Errorf("retention deletes up to offset %d", floor)
 	}
 }
+
+// Without its floor, a partition has messages that were skipped, and so are in no file.
+func TestARepairKeepsTheEntriesOfEvictedFiles(t *testing.T) {
+	w := newWorld(t, Config{})
+	topic := w.topic("t", 2)
+	w.do(tierTopic("t", &TierSettings{LocalMs: 1}))
+	for _, p := range topic.partitions {
+		w.many(p, "", "a")
+		w.commit()
+	}
+	w.cutAt(topic.Partition(0), 1)
+	cut, end := uint64(len(w.frames)), TierEnd{Mark: Mark{1, 25}}
+	testkit.Must(t, w.putHead(1, func(m *Manifest) *TierFile {
+		m.Next, m.Files, m.Ends = 1, 1, []TierEnd{end, end}
+		m.Evicted, m.Local = 1, []Mark{{}, end.Mark}
+		return &TierFile{Name: "file", Bytes: 300, Messages: 1, Parts: []TierPart{{First: 1, End: end}, {End: end}}}
+	}))
+	w.commit()
+	lost := w.repairedTiers(4, 0, 4, cut)
+	if gaps := w.e.Gaps(ManifestStream(1), 0); len(gaps) > 0 {
+		t.Errorf("the entries %v are given up:\n%s", gaps, lost)
+	}
+}

@@ -3,6 +3,7 @@ package engine
 import (
 	"bytes"
 	"slices"
+	"sort"
 
 	"ayder/internal/record"
 )
@@ -178,13 +179,21 @@ func (v *Salvager) giveUpEvicted(p *Partition) {
 }
 
 // rewindUploads has local messages uploaded again if their entry is lost, since no local floor could pass them. Entries
-// must be in the order of their offsets, so it gives up all later ones too.
+// must be in the order of their offsets, so it gives up all later ones too, but none that is evicted. Messages before
+// such an entry were skipped, by a floor that is lost.
 func (v *Salvager) rewindUploads(t *Topic, m *Manifest) {
+	var evicted []Mark
+	entries := v.entries[t.id]
+	if n := sort.Search(len(entries), func(i int) bool { return entries[i].number >= m.Evicted }); n > 0 {
+		f, _ := entries[n-1].decode()
+		evicted = f.marks()
+	}
 	unfiled := make([]uint64, len(m.Ends)) // the first such offset, or the end
 	for i, end := range m.Ends {
 		p := t.partitions[i]
 		unfiled[i] = end.Offset
-		if rest := v.except(p.stream, Range{p.FirstLocal(), end.Offset}, v.filed[p.stream]); len(rest) > 0 {
+		first := min(max(p.FirstLocal(), markOf(evicted, i).Offset), end.Offset)
+		if rest := v.except(p.stream, Range{first, end.Offset}, v.filed[p.stream]); len(rest) > 0 {
 			unfiled[i] = rest[0].First
 		}
 	}
@@ -192,7 +201,7 @@ func (v *Salvager) rewindUploads(t *Topic, m *Manifest) {
 		return
 	}
 	next, ends := m.First, make([]TierEnd, len(m.Ends))
-	for _, h := range v.entries[t.id] {
+	for _, h := range entries {
 		f, _ := h.decode()
 		if !reaches(unfiled, f.ends()) {
 			break
