@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ayder/backup"
+	"ayder/broker/problem"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 	"ayder/tier"
@@ -174,14 +175,38 @@ func TestFailingDeletionsDoNotSlowEviction(t *testing.T) {
 	n.awaitLocalOffset(20)
 }
 
-func TestACopyOfADataDirectoryIsPaused(t *testing.T) {
-	original := start(t, "--tier-keep-deleted=0").withFiles(2)
-	testkit.Must(t, original.Stop())
-	n := newNode(t, original.bucket, "--tier-keep-deleted=0")
+// copyOf stops a node, and returns another with a copy of its data directory.
+func copyOf(original *node, args ...string) *node {
+	testkit.Must(original.t, original.Stop())
+	n := newNode(original.t, original.bucket, args...)
 	for _, path := range original.Disk().Paths() {
 		data, _ := original.Disk().Get(path)
 		n.Disk().Put(path, data)
 	}
+	return n
+}
+
+// The copy has reached the same number as its original, so it does not pause.
+func TestACopyDoesNotPruneWhatItsOriginalHasEvicted(t *testing.T) {
+	original := start(t).evicted(1)
+	n := copyOf(original).started()
+	n.produce("t", 0, 10)
+	n.awaitLocalOffset(20)
+	original.started().resume("t")
+	original.produce("t", 0, 10)
+	original.awaitLocalOffset(20)
+	if files, err := n.Tiers().Prune(n.call(), "t"); !errors.Is(err, problem.TierConflict) || len(n.files("t")) != 3 {
+		t.Fatalf("pruned %v: %v", files, err)
+	}
+	n.resume("t")
+	if files := n.prune("t"); len(files) != 1 {
+		t.Errorf("pruned %v", files)
+	}
+}
+
+func TestACopyOfADataDirectoryIsPaused(t *testing.T) {
+	original := start(t, "--tier-keep-deleted=0").withFiles(2)
+	n := copyOf(original, "--tier-keep-deleted=0")
 	original.started().produce("t", 0, 10)
 	original.awaitUploaded("t")
 	n.started().deleteBefore("t", 0, 20)

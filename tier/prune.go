@@ -2,11 +2,13 @@ package tier
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/tier/parquetfile"
 )
 
 // pruneWaitMax is how long a call waits for the runner, which may be busy with a store that does not answer.
@@ -14,6 +16,9 @@ const pruneWaitMax = 20 * time.Second
 
 var errMayBeLost = errors.New("nothing is pruned while the only copy of some messages cannot be read, " +
 	"because an unknown file may have them: put the lost files back, or delete their messages")
+
+var errSecondWriter = errors.New("another server with a copy of this log has written to its folder: once none uses " +
+	"those files, run ayder topic tier TOPIC --resume, and prune again. Before you do: " + warningOriginal)
 
 // pruning is a call of Prune for one topic. Its results are set before done is closed.
 type pruning struct {
@@ -42,7 +47,7 @@ func (s *Service) Prune(c *broker.Call, topicOrGlob string) (files []string, err
 			return files, err
 		}
 		files = append(files, p.files...)
-		if p.err == errMayBeLost {
+		if p.err == errMayBeLost || p.err == errSecondWriter {
 			return files, problem.TierConflict.With("topic %q: %v", m.Name, p.err)
 		} else if p.err != nil {
 			return files, problem.TierUnavailable.With("topic %q: %v", m.Name, p.err)
@@ -102,6 +107,9 @@ func (r *runner) prune(t *topic, m *engine.Manifest) (files []string, _ error) {
 		if len(folder.lost) > 0 && folder.unknownFiles > 0 {
 			return files, errMayBeLost
 		}
+		if err := r.checkOnlyWriter(t, m, folder.unknown); err != nil {
+			return files, err
+		}
 		more = folder.unknownFiles > uint64(len(folder.unknown))
 		for _, name := range folder.unknown {
 			if err := r.delete(m, name); err != nil {
@@ -116,4 +124,22 @@ func (r *runner) prune(t *topic, m *engine.Manifest) (files []string, _ error) {
 		r.options.Logger.Info("pruned the tier store", "topic", m.Name, "files", len(files))
 	}
 	return files, nil
+}
+
+// checkOnlyWriter refuses files that only another server can have written, which no pause reveals if both have reached
+// the same number. This one logs a name before it writes, and its own late requests bring back only what is gone.
+func (r *runner) checkOnlyWriter(t *topic, m *engine.Manifest, unknown []string) error {
+	if t.accepted || wasRestored(r.broker) { // the user has been asked
+		return nil
+	}
+	isKept := func(g parquetfile.Group) bool { return g.Next > at(m.Gone, int(g.Partition)) }
+	for _, name := range unknown {
+		file, err := r.footers().open(pathOf(m, name))
+		if isOpaque(err) || (err == nil && slices.ContainsFunc(file.Groups, isKept)) {
+			return errSecondWriter
+		} else if _, err := problemOf(err); err != nil {
+			return err
+		}
+	}
+	return nil
 }
