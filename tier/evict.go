@@ -24,7 +24,7 @@ const (
 )
 
 const reasonOtherStore = "none of the files that hold its evicted messages is in the store, so this may be another " +
-	"one: put them back, or correct --tier-to"
+	"one: put them back, correct --tier-to, or if they are gone for good, run ayder topic delete-before"
 
 // hold is why a file that is due cannot be evicted. It is no failure: the topic's other work goes on at full speed.
 type hold struct{ error }
@@ -119,8 +119,12 @@ func (r *runner) verifyDue(t *topic, m *engine.Manifest, p plan) (_ *engine.Mani
 		local := make([]engine.Mark, max(len(f.Parts), len(next.Local)))
 		copy(local, next.Local)
 		for i, part := range f.Parts {
-			if part.End.Offset > max(part.First, local[i].Offset) {
-				local[i] = part.End.Mark
+			if part.End.Offset <= max(part.First, local[i].Offset) {
+				continue
+			}
+			local[i].Offset = part.End.Offset
+			if part.End.Bytes <= uploadedEnd(m, i).Bytes { // or a repair has counted anew, and nothing would seem local
+				local[i].Bytes = part.End.Bytes
 			}
 		}
 		next.Evicted, next.Local = f.Number+1, local
@@ -175,7 +179,7 @@ func (r *runner) verifyEviction(t *topic, m, next *engine.Manifest, f *engine.Ti
 	for i, part := range f.Parts {
 		if part.First < part.End.Offset && messagesIn(r.engine, streamOf(m.Topic, i), at(from, i), part.First) > 0 {
 			return hold{fmt.Errorf("%v are in no file, because they were skipped and a pipeline still needs them, or "+
-				"because a repair has lost the file's entry; eviction goes on once they are deleted",
+				"because of a repair: let that pipeline run or delete it, or else run ayder topic delete-before",
 				OffsetRange{uint32(i), at(from, i), part.First})}
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"ayder/backup"
 	"ayder/broker/problem"
+	"ayder/engine"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 	"ayder/tier"
@@ -287,4 +288,33 @@ func TestAFileWithWhatARepairHasLostIsNotPruned(t *testing.T) {
 	if pruned := n.prune("t"); !slices.Contains(pruned, name) {
 		t.Errorf("pruned %v", pruned)
 	}
+}
+
+// A repair counts a partition's bytes anew, without those that the log lacks, and cannot change the entries.
+func TestEvictionBySizeGoesOnAfterARepairHasRecountedBytes(t *testing.T) {
+	n := start(t).withFiles(1)
+	n.bucket.intercept(failing("put", errors.New("access denied")))
+	n.produce("t", 0, 10)
+	n.awaitState("t", tier.StateFailing)
+	change := func(edit func(*engine.Manifest)) {
+		old := n.manifest("t")
+		next := *old
+		edit(&next)
+		_, err := n.call().PutManifest(old.Topic, old, &next, nil)
+		testkit.Must(t, err)
+	}
+	end := n.manifest("t").Pending.Parts[0].End
+	change(func(m *engine.Manifest) {
+		m.Pending = new(*m.Pending)
+		m.Pending.Parts = slices.Clone(m.Pending.Parts)
+		m.Pending.Parts[0].End.Bytes += 1 << 40
+	})
+	n.bucket.intercept(nil)
+	n.Pass(time.Minute)
+	n.awaitUploaded("t")
+	change(func(m *engine.Manifest) { m.Ends = []engine.TierEnd{end} })
+	n.limit("t", evictAll)
+	n.awaitLocalOffset(20)
+	n.produce("t", 0, 10)
+	n.awaitLocalOffset(30)
 }
