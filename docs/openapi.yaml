@@ -4124,7 +4124,7 @@ components:
         lag_messages: {type: integer, format: int64, description: that wait for their upload}
         lag_bytes: {type: integer, format: int64}
         lag_ms: {type: integer, format: int64, description: the age of the oldest of them}
-        late: {type: boolean, description: 'that is over a minute beyond `upload_ms`'}
+        late: {type: boolean, description: 'that is over a minute beyond `upload_ms` or a local limit'}
         at_risk: {type: boolean, description: retention will soon delete messages that wait}
         skipped_messages: {type: integer, format: int64, description: that were deleted before their upload}
         skipped_at_ms: {type: integer, format: int64, description: when that last happened under this leader}

@@ -318,3 +318,19 @@ func TestEvictionBySizeGoesOnAfterARepairHasRecountedBytes(t *testing.T) {
 	n.produce("t", 0, 10)
 	n.awaitLocalOffset(30)
 }
+
+func TestAStoreThatHangsMakesALocalLimitLate(t *testing.T) {
+	for name, to := range map[string]engine.TierSettings{"age": {LocalMs: 1000}, "size": evictAll} {
+		t.Run(name, func(t *testing.T) {
+			n := start(t).withFiles(1)
+			n.bucket.intercept(frozen)
+			to.UploadMs = uint64(30 * day.Milliseconds())
+			n.limit("t", to)
+			n.produce("t", 0, 10)
+			n.Pass(2 * time.Minute)
+			if st := n.status("t"); !st.Late {
+				t.Errorf("%+v", st)
+			}
+		})
+	}
+}

@@ -131,7 +131,14 @@ func (p plan) lagMs() uint64 {
 	return 0
 }
 
-func (p plan) late() bool { return milliseconds(p.lagMs()) > milliseconds(p.uploadMs)+lateGrace }
+// late also goes by the local limits, because the disk may be full long before upload_ms is over.
+func (p plan) late() bool {
+	limitMs := min(p.uploadMs, cmp.Or(p.local.LocalMs, p.uploadMs))
+	if p.local.LocalBytes > 0 && p.backlog.bytes() > p.local.LocalBytes {
+		limitMs = 0
+	}
+	return milliseconds(p.lagMs()) > milliseconds(limitMs)+lateGrace
+}
 
 // retentionUsed is the highest share of a limit of retention that the waiting messages of a partition have reached.
 func (p plan) retentionUsed() (share float64) {

@@ -65,7 +65,7 @@ type Status struct {
 	LagMessages uint64 `json:"lag_messages"`
 	LagBytes    uint64 `json:"lag_bytes"`
 	LagMs       uint64 `json:"lag_ms"`
-	Late        bool   `json:"late,omitempty"`    // a message has waited well beyond UploadMs
+	Late        bool   `json:"late,omitempty"`    // a message has waited well beyond UploadMs, or a local limit
 	AtRisk      bool   `json:"at_risk,omitempty"` // retention is about to delete messages that wait
 
 	SkippedMessages uint64 `json:"skipped_messages"`        // were deleted before their upload
