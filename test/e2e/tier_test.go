@@ -33,6 +33,8 @@ type tierStatus struct {
 	SkippedMessages         int `json:"skipped_messages"`
 	MissingFiles            int `json:"missing_files"`
 	UnknownFiles            int `json:"unknown_files"`
+	LocalLimit              int `json:"local_bytes"`
+	LocalBytes              int `json:"local_size_bytes"`
 }
 
 func (s tierStatus) caughtUp() bool { return s.State == "running" && s.LagMessages == 0 }
