@@ -1,4 +1,4 @@
-// Command tier measures what uploading a topic costs the server and its producers.
+// Command tier measures what tiering costs the server and its producers.
 //
 //	go run ./bench/tier [flags]
 //
@@ -8,6 +8,11 @@
 // time and files are those of all messages.
 //
 // With -store minio or seaweedfs, that server runs on this machine and competes for its cores and its disk.
+//
+// With -reads it measures the reading of evicted messages instead, from a store in this process that delays each
+// request. After a first page and one replay, a single server has the load in three kinds of turns: beside four replays
+// from its disk, beside four from the store, and with the store frozen. Together, the four histories must be larger
+// than the server's cache; the row of what comes from the store shows whether they are.
 package main
 
 import (
@@ -38,6 +43,10 @@ type config struct {
 	rateMB                      float64
 	turn                        time.Duration
 
+	reads               bool
+	latency             time.Duration
+	historyMB, replayMB float64
+
 	out   io.Writer
 	facts result.Facts
 }
@@ -61,6 +70,10 @@ func run(args []string, out io.Writer) (err error) {
 	f.Float64Var(&c.rateMB, "rate", 12, "MB of values per second")
 	f.IntVar(&c.batch, "batch", 20, "events in a request")
 	f.IntVar(&c.memoryMiB, "memory", 0, "MiB that a control group allows each server; it takes root")
+	f.BoolVar(&c.reads, "reads", false, "measure reads of evicted messages, and not uploads")
+	f.DurationVar(&c.latency, "latency", 50*time.Millisecond, "with -reads, of each request to the store")
+	f.Float64Var(&c.historyMB, "history", 160, "with -reads, MB of values in the topic of each replay")
+	f.Float64Var(&c.replayMB, "replay-rate", 0, "with -reads, MB per second of each replay in a turn; 0: no limit")
 	flags := f.String("args", "", "flags for the servers")
 	file := f.String("json", "", "`file` for the figures")
 	if err := f.Parse(args); err != nil {
@@ -69,6 +82,9 @@ func run(args []string, out io.Writer) (err error) {
 	c.flags = strings.Fields(*flags)
 	if f.NArg() > 0 || c.rounds < 1 || c.turn <= 0 || c.rateMB <= 0 || c.batch < 1 || c.batch > batchMax {
 		return fmt.Errorf("it takes only flags; rounds, turn and rate are positive, and batch is 1 to %d", batchMax)
+	}
+	if c.reads && (c.store != "directory" || c.profiles != "" || c.historyMB <= 0) {
+		return errors.New("-reads has a store of its own, takes no profiles, and needs a positive history")
 	}
 	if c.dir, err = os.MkdirTemp(c.dir, "tier"); err != nil {
 		return err
@@ -79,7 +95,11 @@ func run(args []string, out io.Writer) (err error) {
 			return err
 		}
 	}
-	if err := c.compare(); err != nil {
+	compare := c.compare
+	if c.reads {
+		compare = c.compareReads
+	}
+	if err := compare(); err != nil {
 		return err
 	}
 	return c.facts.Save(*file)
@@ -109,11 +129,13 @@ func (c *config) compare() (err error) {
 			}
 		}
 	}
+	var names []string
 	for _, s := range servers {
 		if err := c.finish(s); err != nil {
 			return s.failure(err)
 		}
+		names = append(names, s.name)
 	}
-	c.print(servers)
+	c.print(c.store, names, shown)
 	return nil
 }

@@ -36,7 +36,9 @@ const (
 	fileShare = "files, % of the values"
 )
 
-func (s *server) fact(figure string) string { return figure + ": " + s.name }
+func fact(figure, column string) string { return figure + ": " + column }
+
+func (s *server) fact(figure string) string { return fact(figure, s.name) }
 
 func (c *config) measureTurn(s *server, l *load) error {
 	ctx, cancel := context.WithCancel(context.Background())

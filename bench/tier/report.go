@@ -11,23 +11,21 @@ var shown = []string{
 	rate, p50, p99, p999, turnP50, turnP99, turnLag, underLoad, cpu, cpuShare, peak, files, fileSize, fileShare,
 }
 
-// print writes a Markdown table with a column for each server, and one for each ratio of medians to the first server.
-func (c *config) print(servers []*server) {
-	head := []string{fmt.Sprintf("%d × %v, %d events a request, %s", c.rounds, c.turn, c.batch, c.store)}
-	for _, s := range servers {
-		head = append(head, s.name)
-	}
-	for _, s := range servers[1:] {
-		head = append(head, s.name+" / "+servers[0].name)
+// print writes a Markdown table with these columns, and one for each ratio of medians to the first.
+func (c *config) print(store string, columns, figures []string) {
+	head := []string{fmt.Sprintf("%d × %v, %d events a request, %s", c.rounds, c.turn, c.batch, store)}
+	head = append(head, columns...)
+	for _, name := range columns[1:] {
+		head = append(head, name+" / "+columns[0])
 	}
 	fmt.Fprintf(c.out, "| %s |\n|%s\n", strings.Join(head, " | "), strings.Repeat("---|", len(head)))
-	for _, figure := range shown {
+	for _, figure := range figures {
 		cells := []string{figure}
-		for _, s := range servers {
-			cells = append(cells, list(c.facts[s.fact(figure)]))
+		for _, name := range columns {
+			cells = append(cells, list(c.facts[fact(figure, name)]))
 		}
-		for _, s := range servers[1:] {
-			cells = append(cells, ratio(c.facts[s.fact(figure)], c.facts[servers[0].fact(figure)]))
+		for _, name := range columns[1:] {
+			cells = append(cells, ratio(c.facts[fact(figure, name)], c.facts[fact(figure, columns[0])]))
 		}
 		fmt.Fprintf(c.out, "| %s |\n", strings.Join(cells, " | "))
 	}
@@ -42,7 +40,7 @@ func list(values []float64) string {
 }
 
 func ratio(values, base []float64) string {
-	if len(values) == 0 || len(base) == 0 {
+	if len(values) == 0 || len(base) == 0 || result.Median(base) == 0 {
 		return ""
 	}
 	return fmt.Sprintf("%.2f", result.Median(values)/result.Median(base))

@@ -14,21 +14,41 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(proc.Main(m)) }
 
-func TestEveryFigureIsMeasured(t *testing.T) {
+func measure(t *testing.T, flags ...string) (facts result.Facts, printed string) {
 	testkit.LongOnly(t)
 	file := filepath.Join(t.TempDir(), "facts.json")
 	var out strings.Builder
-	testkit.Must(t, run([]string{
-		"-rounds=1", "-turn=500ms", "-rate=2", "-ayder=" + proc.Binary(t), "-dir=" + t.TempDir(), "-json=" + file,
-		"-args=" + strings.Join(testkit.SmallLog, " "),
-	}, &out))
+	testkit.Must(t, run(append(flags,
+		"-rounds=1", "-turn=500ms", "-rate=2", "-ayder="+proc.Binary(t), "-dir="+t.TempDir(), "-json="+file,
+		"-args="+strings.Join(testkit.SmallLog, " "),
+	), &out))
 	text, err := os.ReadFile(file)
 	testkit.Must(t, err)
-	var facts result.Facts
 	testkit.Must(t, json.Unmarshal(text, &facts))
+	return facts, out.String()
+}
+
+func TestEveryFigureIsMeasured(t *testing.T) {
+	facts, printed := measure(t)
 	for _, figure := range shown {
-		if values := facts[figure+": uploads"]; len(values) != 1 || (values[0] <= 0 && figure != underLoad) {
-			t.Errorf("%s: %v\n%s", figure, values, &out)
+		if values := facts[fact(figure, "uploads")]; len(values) != 1 || (values[0] <= 0 && figure != underLoad) {
+			t.Errorf("%s: %v\n%s", figure, values, printed)
+		}
+	}
+}
+
+func TestEveryFigureOfReadsIsMeasured(t *testing.T) {
+	facts, printed := measure(t, "-reads", "-history=8")
+	for _, figure := range shownOnce {
+		if values := facts[figure]; len(values) == 0 || values[0] <= 0 {
+			t.Errorf("%s: %v\n%s", figure, values, printed)
+		}
+	}
+	for _, figure := range shownWithReads {
+		for _, with := range companies {
+			if values := facts[fact(figure, with.name)]; len(values) != 1 {
+				t.Errorf("%s with %s: %v\n%s", figure, with.name, values, printed)
+			}
 		}
 	}
 }
