@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -26,6 +27,7 @@ type bucket struct {
 	rudeOneIn   int
 	frozenUntil time.Time
 	holdPut     chan struct{} // if set, the next Put fails, and arrives when this is closed
+	liesOneIn   int           // of the Puts are answered, and lost or stored damaged; 0: none
 
 	requests, puts int // that were sent
 	underWay       int
@@ -93,6 +95,14 @@ type bucketClient struct {
 	node  *node
 }
 
+// request has the local floors judged before the bucket changes, or is read.
+func (c bucketClient) request(ctx context.Context, hold chan struct{}, effect func(late bool) error) error {
+	return c.bucket.request(ctx, hold, func(late bool) error {
+		c.model.checkFloors()
+		return effect(late)
+	})
+}
+
 func (c bucketClient) Put(ctx context.Context, name string, data []byte, once bool) error {
 	data = bytes.Clone(data)
 	f, hold := c.model.sendsPut(c.node, name, data, once), c.holdPut
@@ -101,8 +111,17 @@ func (c bucketClient) Put(ctx context.Context, name string, data []byte, once bo
 		if _, there := c.objects[name]; there && once {
 			return objstore.ErrExists
 		}
+		lies := c.liesOneIn > 0 && oneIn(c.liesOneIn)
+		if old := c.model.present(name); lies && old != nil && oneIn(2) {
+			c.model.note("the bucket keeps the old %s", name)
+			old.late = true // as if that had arrived after this
+			return nil
+		}
 		c.objects[name] = data
 		c.model.putArrives(c.node, f, late)
+		if lies {
+			pick(c.model.remove, c.model.damage)(f)
+		}
 		return nil
 	})
 }
@@ -117,17 +136,30 @@ func (c bucketClient) Delete(ctx context.Context, name string) error {
 }
 
 func (c bucketClient) Get(ctx context.Context, name string) ([]byte, error) {
-	var data []byte // a late request sets it when the caller has gone
-	err := c.request(ctx, nil, func(bool) error {
-		if data = c.objects[name]; data == nil {
+	data, _, err := c.GetRange(ctx, name, 0, math.MaxInt32)
+	return data, err
+}
+
+func (c bucketClient) GetRange(ctx context.Context, name string, off, n int64) ([]byte, int64, error) {
+	var whole, part []byte // a late request sets them when the caller has gone
+	err := c.request(ctx, nil, func(late bool) error {
+		if whole = c.objects[name]; whole == nil {
 			return objstore.ErrNotFound
+		}
+		start := min(int(off), len(whole))
+		if off < 0 {
+			start = max(len(whole)-int(n), 0)
+		}
+		part = whole[start:min(start+int(n), len(whole))]
+		if !late && c.bucket == c.model.bucket {
+			c.model.readArrives(c.node, name, start, start+len(part))
 		}
 		return nil
 	})
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	return bytes.Clone(data), nil
+	return bytes.Clone(part), int64(len(whole)), nil
 }
 
 // List fails, because the tier's files are in folders within folders.
@@ -166,12 +198,18 @@ func disturbBucket(n *node, d time.Duration) {
 	time.AfterFunc(d, func() { b.manner = serves })
 }
 
+func haveBucketLie(n *node, d time.Duration) {
+	b := n.w.tiers.bucket
+	b.liesOneIn = pick(1, 2, 4)
+	time.AfterFunc(d, func() { b.liesOneIn = 0 })
+}
+
 func freezeBucket(n *node, d time.Duration) {
 	b := n.w.tiers.bucket
 	b.frozenUntil = latest(b.frozenUntil, time.Now().Add(d))
 }
 
-// endLeaderInUpload takes the lead from whoever is about to store a file, in one of several ways.
+// endLeaderInUpload takes the lead from whoever is about to store a file.
 func endLeaderInUpload(n *node, d time.Duration) {
 	t := n.w.tiers
 	if oneIn(2) {
@@ -181,7 +219,12 @@ func endLeaderInUpload(n *node, d time.Duration) {
 	case n = <-t.uploads:
 	case <-time.After(2 * uploadMax):
 	}
-	time.Sleep(rand.N(2*t.bucket.latency + t.writeTime()))
+	t.endLeadSoon(n, d, 2*t.bucket.latency)
+}
+
+// endLeadSoon does so within the time that the bucket takes, and the write that follows.
+func (t *tiering) endLeadSoon(n *node, d, inBucket time.Duration) {
+	time.Sleep(rand.N(inBucket + t.writeTime()))
 	if t.truce || n.held {
 		return
 	}
@@ -219,12 +262,14 @@ func harmBucket(n *node, _ time.Duration) {
 }
 
 func (t *tiering) remove(f *tierFile) {
+	t.checkFloors()
 	t.note("somebody removes %s", f.name)
 	f.harmed = true
 	delete(t.bucket.objects, f.name)
 }
 
 func (t *tiering) damage(f *tierFile) {
+	t.checkFloors()
 	t.note("somebody damages %s", f.name)
 	f.harmed = true
 	data := bytes.Clone(t.bucket.objects[f.name])

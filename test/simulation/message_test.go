@@ -140,20 +140,28 @@ func (v view) topic(name string) ([]partition, error) {
 	return all, nil
 }
 
+// resetPage is a page with its notices.
+type resetPage struct {
+	testkit.Page
+	Resets []client.OffsetReset
+}
+
+func (v view) page(topic string, at client.Position, limit int) (page resetPage, _ error) {
+	path := fmt.Sprintf("/broker/consume/%s/check/%d", topic, at.Partition)
+	err := v.get(path, fmt.Sprintf("encoding=b64&limit=%d&offset=%d", limit, at.Offset), &page)
+	return page, err
+}
+
 // each visits the messages of a partition within a range. It fails if retention has taken some meanwhile.
 func (v view) each(topic string, partition int, r client.Range, visit func(*testkit.Message)) error {
 	for from := r.Earliest; from < r.Next; {
-		var page struct {
-			testkit.Page
-			Resets []client.OffsetReset
-		}
-		path := fmt.Sprintf("/broker/consume/%s/check/%d", topic, partition)
-		if err := v.get(path, fmt.Sprint("encoding=b64&limit=1000&offset=", from), &page); err != nil {
+		page, err := v.page(topic, client.Position{Partition: partition, Offset: from}, 1000)
+		if err != nil {
 			return err
 		}
 		if page.Next <= from || page.Resets != nil {
-			return fmt.Errorf("%s: the page at offset %d of %d ends at %d: %v",
-				path, from, r.Next, page.Next, page.Resets)
+			return fmt.Errorf("%s/%d: the page at offset %d of %d ends at %d: %v",
+				topic, partition, from, r.Next, page.Next, page.Resets)
 		}
 		for i := range page.Messages {
 			if page.Messages[i].Offset < r.Next {

@@ -5,6 +5,7 @@ package simulation
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -19,7 +20,7 @@ var (
 	damageFaults = []string{"damage", "last-copy", "lost-file", "sidecar"}
 	forkFaults   = []string{"restore", "restore-if-empty", "restore-copy", "copy-back", "behind-backup", "wrong-copy"}
 
-	fileLossFaults = slices.Concat(forkFaults, []string{"harmed-bucket"})
+	fileLossFaults = slices.Concat(forkFaults, []string{"harmed-bucket", "lying-bucket"})
 )
 
 // causes are the faults of which a problem needs one. Any other kind needs just some fault.
@@ -37,6 +38,7 @@ var causes = map[health.Kind][]string{
 	health.TierNoStore: {"no-bucket"},
 	health.TierPaused:  fileLossFaults,
 	health.TierMissing: fileLossFaults,
+	health.TierDamage:  fileLossFaults,
 	health.TierLoss:    nil,
 
 	health.GroupLoss: nil, health.GroupAtRisk: nil, health.GroupUnread: nil, health.RepeatedCommit: nil,
@@ -51,10 +53,13 @@ var lasting = []health.Kind{health.Restored, health.Link, health.Move, health.Id
 // warnings are the faults of which a server's warning needs one, by a word in its message.
 var warnings = map[string][]string{"clock": clockFaults, "damage": damageFaults, "tier files": fileLossFaults}
 
+var aboutTierFiles = regexp.MustCompile(
+	`^(files are missing from the tier store|files in the tier store|a file differs|evicted messages cannot be read$)`)
+
 func (w *world) checkWarning(n *node, line string) {
 	level, rest, _ := strings.Cut(line, ` msg="`)
 	text, _, _ := strings.Cut(rest, `"`)
-	if strings.HasPrefix(text, "files are missing from the tier store") { // or damaged, but no log is
+	if aboutTierFiles.MatchString(text) { // which may be damaged, but no log is
 		text = "tier files"
 	}
 	for word, faults := range warnings {
@@ -83,7 +88,7 @@ func (s *site) watchProblems() {
 			s.note("%s has the problem %s: %s", n.name, p.Kind, p.Reason)
 			needed, particular := causes[p.Kind]
 			particular = particular || (p.Kind == health.ConnLimit && !s.fleetLimits)
-			expected := aboutLosses(p) || aboutSkips(p) || s.aboutFlows(p)
+			expected := aboutLosses(p) || s.tiers.aboutSkips(p) || s.aboutFlows(p)
 			if !expected && (len(s.made) == 0 || (particular && !s.had(needed...))) {
 				s.found("%s has a problem without a cause: %+v", n.name, p)
 			}
@@ -102,7 +107,7 @@ func (s *site) checkNoProblems() (err error) {
 		stays := slices.Contains(lasting, p.Kind) && s.had(causes[p.Kind]...)
 		missesLeader := p.Kind == health.Elections || strings.Contains(p.Reason, "no recent contact")
 		stays = stays || (missesLeader && s.had("other-timeouts")) // The nodes warn of those settings.
-		stays = stays || s.aboutFlows(p) || aboutSkips(p)
+		stays = stays || s.aboutFlows(p) || s.tiers.aboutSkips(p)
 		if !stays && !aboutLosses(p) && !(p.Kind == health.BackupUpkeep && s.had("harmed-store")) {
 			err = errors.Join(err, fmt.Errorf("%+v", p))
 		}

@@ -61,6 +61,9 @@ func TestRandom(t *testing.T) {
 			s.tiny, s.small = true, true
 		}
 	}
+	if s.evicts = slices.Contains(names, "eviction"); s.evicts {
+		names = append(names, "tiering")
+	}
 	s.backups, s.tiered = slices.Contains(names, "backup"), slices.Contains(names, "tiering")
 
 	w := newWorld(t, s)
@@ -127,9 +130,7 @@ func (w *world) start(names ...string) {
 			row[load.name] = 0
 		}
 		if load.name == "produce" || slices.Contains(names, load.name) {
-			w.note("WORKLOAD %s", load.name)
-			w.lastDid[load.name] = time.Time{}
-			load.start(w)
+			w.launch(load)
 			w.main.appliedOnAll() // or the next one may ask a follower that lacks a topic
 		}
 	}
@@ -138,6 +139,12 @@ func (w *world) start(names ...string) {
 		s.settled = s.highestIndex()
 		s.watchProblems()
 	}
+}
+
+func (w *world) launch(load workload) {
+	w.note("WORKLOAD %s", load.name)
+	w.lastDid[load.name] = time.Time{}
+	load.start(w)
 }
 
 // disturb makes faults for a time. Those of machines overlap. Beside them, an operator does one thing after another.
@@ -273,7 +280,7 @@ func (w *world) inject(f fault, n *node, d time.Duration) {
 		if w.truce || n.held || !slices.Contains(n.site.members, n) {
 			return
 		}
-		if f.traits&unfelt == 0 {
+		if f.traits&unfelt == 0 || w.evicts {
 			w.troubleFor(d)
 		}
 		time.AfterFunc(rand.N(unnoticedFor), func() { w.mayRush() })
@@ -325,7 +332,7 @@ func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Ti
 
 // healthySince reports whether no fault, nor the recovery from one, can have been felt since then.
 func (w *world) healthySince(t time.Time) bool {
-	return w.varied && t.Sub(w.troubleEnd()) > recoveryMax && !w.had("other-timeouts")
+	return w.varied && t.Sub(w.troubleEnd()) > recoveryMax && !w.had("other-timeouts") && !w.tiers.mayFailReads()
 }
 
 // calmly runs f when all faults of machines have ended, and lets none begin meanwhile.

@@ -124,6 +124,7 @@ func (w *world) noteIndexes() {
 	for _, s := range w.sites() {
 		s.highestIndex()
 	}
+	w.tiers.checkFloors()
 }
 
 func (s *site) highestIndex() uint64 {

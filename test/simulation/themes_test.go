@@ -118,8 +118,8 @@ var themes = []theme{
 	streamProcessing,
 	{
 		name: "tiering", nodes: []int{1, 3, 3},
-		subject: "tiering",
-		work:    "compressed kafka-producer backup",
+		subject: "tiering eviction",
+		work:    "compressed kafka-producer backup retention windows",
 		faults: "rude-bucket frozen-bucket harmed-bucket no-bucket cut-upload erase-tiers kill power freeze transfer " +
 			"isolate full-disk clock year-ahead wipe absence damage grow move restore restore-if-empty copy-back",
 	},
@@ -129,6 +129,14 @@ var themes = []theme{
 		faults: "rude-bucket frozen-bucket harmed-bucket cut-upload kill transfer full-disk",
 		drill: "rude-bucket rude-bucket frozen-bucket harmed-bucket harmed-bucket no-bucket cut-upload cut-upload " +
 			"cut-upload erase-tiers erase-tiers restore-copy",
+	},
+	{
+		name: "eviction's drill", nodes: []int{1, 3},
+		work: "retention windows outer-join backup compressed",
+		faults: "rude-bucket frozen-bucket no-bucket kill transfer full-disk client-freeze absence damage move " +
+			"restore restore-copy",
+		drill: "late-reader late-reader rude-bucket harmed-bucket lying-bucket lying-bucket cut-eviction " +
+			"cut-eviction erase-tiers erase-tiers wipe",
 	},
 }
 
@@ -146,7 +154,7 @@ func themeOf(t *testing.T, seed uint64) theme {
 }
 
 // largeEvery is how many seeds have one large run. It shares no factor with the number of themes.
-const largeEvery = 40
+const largeEvery = 41
 
 // runSize is how much a run has, beside its theme's subject.
 type runSize struct {

@@ -5,8 +5,6 @@ package simulation
 import (
 	"errors"
 	"fmt"
-	"os"
-	"strings"
 	"testing"
 	"time"
 
@@ -246,16 +244,7 @@ func TestARepairLosesEntriesOfTheManifest(t *testing.T) {
 	s.do("POST", "/admin/compact", "")
 	time.Sleep(10 * time.Second)
 	n.hold(false)
-	tiers.made["lost-file"]++
-	lost := n.oldSegments()[1]
-	n.disk.Delete(lost)
-	n.disk.Delete(strings.TrimSuffix(lost, ".aof") + ".idx")
-	n.command = func(files aof.FS) error {
-		_, err := backup.Repair{FS: files, Cut: true, Apply: true}.Run(dataDir, os.Stdout)
-		return err
-	}
-	tiers.seal("*", true)
-	s.startAll()
+	n.repairWithout(n.oldSegments()[1])
 	files := len(tiers.stored())
 	tiers.write()
 	tiers.awaitProblem(health.TierPaused, true)

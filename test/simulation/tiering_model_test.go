@@ -18,16 +18,20 @@ import (
 	"ayder/tier/parquetfile"
 )
 
-// tiering is the model of what is in the bucket. It reads every file that a server sends, and knows no manifest.
+// tiering is the model of what is in the bucket. It reads every file that a server sends, and asks a manifest only
+// for its local floors.
 type tiering struct {
 	*world
 	bucket    *bucket
 	fileBytes int
 	uploads   chan *node // gets a node of the main site when it sends a file, if somebody waits
+	readBacks chan *node // likewise, a leader that has read the last of a file's bytes
 
-	ledgers map[string]*ledger // by topic, without the digits of a name that it has moved to
-	folders map[string]*tierFolder
-	files   map[string]*tierFile // the last of each name that has arrived, also if it is gone
+	ledgers  map[string]*ledger                     // by topic, without the digits of a name that it has moved to
+	guests   map[string]func(value []byte) *message // the topics of other workloads, which have no ledger
+	readings map[string]*message                    // by value
+	folders  map[string]*tierFolder
+	files    map[string]*tierFile // the last of each name that has arrived, also if it is gone
 
 	erasing      bool // was asked for. The leader may get to a topic much later, and then takes all that is deleted.
 	lateDeletion bool // of scratchTopic may be on its way
@@ -40,22 +44,28 @@ type tierFolder struct {
 	arrived     []*tierFile // all that ever have
 	sealed      bool        // by a restore, until the operator resumes
 	pruned      bool        // the operator has asked for it, at some time
+	eviction    *eviction
 }
 
 // tierFile is the content of one Put.
 type tierFile struct {
 	name    string
 	folder  *tierFolder
+	data    []byte
 	rows    map[client.Position]*message
 	sent    time.Time
 	receipt      // of the name's first Put, before which its entry was logged
 	late    bool // it has arrived when its sender no longer waited or led, so the leader may not know of it
 	harmed  bool // by somebody; it still counts as having its rows
+
+	readBack bool   // a leader has got all of it as it was sent
+	unread   []byte // until then, 1 for each byte that none has got
 }
 
 func (w *world) newTiering() *tiering {
 	t := &tiering{
-		world: w, bucket: newBucket(2 * time.Millisecond), uploads: make(chan *node),
+		world: w, bucket: newBucket(2 * time.Millisecond), uploads: make(chan *node), readBacks: make(chan *node),
+		guests: map[string]func([]byte) *message{}, readings: map[string]*message{},
 		ledgers: map[string]*ledger{}, folders: map[string]*tierFolder{}, files: map[string]*tierFile{},
 	}
 	if w.varied {
@@ -112,7 +122,7 @@ func (t *tiering) writeTo(n *node, name string) *tierFolder {
 }
 
 func (t *tiering) sendsPut(n *node, name string, data []byte, once bool) *tierFile {
-	f := &tierFile{name: name, folder: t.writeTo(n, name), sent: time.Now(), receipt: t.main.begin()}
+	f := &tierFile{name: name, data: data, folder: t.writeTo(n, name), sent: time.Now(), receipt: t.main.begin()}
 	t.main.acknowledge(&f.receipt)
 	t.must(n.name+" sends "+name, t.readRows(f, data))
 	t.note("%s sends %s, with %s; once: %v", n.name, name, spansOf(f.rows), once)
@@ -209,6 +219,9 @@ func (t *tiering) readRows(f *tierFile, data []byte) error {
 }
 
 func (t *tiering) messageOf(topic string, at client.Position, r *record.Record) (*message, error) {
+	if identify := t.guests[topic]; identify != nil {
+		return identify(r.Value), nil
+	}
 	headers := map[string]string{}
 	for name, value, rest, ok := record.NextHeader(r.Headers); ok; name, value, rest, ok = record.NextHeader(rest) {
 		headers[string(name)] = string(value)
@@ -276,15 +289,18 @@ func (t *tiering) survey() (map[*tierFolder]tieredTopic, error) {
 		if !st.Deleted && err == nil {
 			err = t.main.view().get("/broker/topics/"+st.Topic, "", &described)
 		}
-		folder := &tierFolder{topic: st.Topic}
-		for _, f := range t.folders {
-			if strings.HasSuffix(strings.TrimSuffix(st.Location, "/"), f.name) {
-				folder = f
-			}
-		}
-		topics[folder] = tieredTopic{st, described.Ranges}
+		topics[t.folderOf(st)] = tieredTopic{st, described.Ranges}
 	}
 	return topics, err
+}
+
+func (t *tiering) folderOf(st tierStatus) *tierFolder {
+	for _, f := range t.folders {
+		if strings.HasSuffix(strings.TrimSuffix(st.Location, "/"), f.name) {
+			return f
+		}
+	}
+	return &tierFolder{topic: st.Topic}
 }
 
 // beyondReach reports whether no server can know of a file, because its folder has no manifest any longer.
@@ -313,7 +329,7 @@ func (t *tiering) aboutToErase() (erased func(complete bool)) {
 				continue
 			}
 			for at, m := range f.rows {
-				if !known[f.folder].retains(at) && m.sent.Before(began) {
+				if !known[f.folder].retains(at) && m.sent.Before(began) && !isReading(m) {
 					t.found("the erasure is complete, and %s still has %v at %v", f.name, m, at)
 				}
 			}
@@ -335,7 +351,8 @@ func (t *tiering) checkEnd() error {
 		if t.beyondReach(f, known) {
 			continue
 		}
-		if !slices.ContainsFunc(slices.Collect(maps.Keys(f.rows)), known[f.folder].retains) && len(f.rows) > 0 {
+		needed := func(at client.Position) bool { return known[f.folder].retains(at) || isReading(f.rows[at]) }
+		if !slices.ContainsFunc(slices.Collect(maps.Keys(f.rows)), needed) && len(f.rows) > 0 {
 			return fmt.Errorf("%s is still there, with %s, which are deleted", f.name, spansOf(f.rows))
 		}
 		files[f.folder] = append(files[f.folder], f)
@@ -374,7 +391,7 @@ func (t *tiering) checkTopic(folder *tierFolder, tt tieredTopic, files []*tierFi
 	var wrong error
 	for p, r := range tt.ranges {
 		err := t.main.view().each(tt.Topic, p, r, func(got *testkit.Message) {
-			at, m := client.Position{Partition: p, Offset: got.Offset}, t.identifyLabelled(got.ValueB64, got.Headers)
+			at, m := client.Position{Partition: p, Offset: got.Offset}, t.identifyIn(tt.Topic, got)
 			if rows[at] != m {
 				wrong = fmt.Errorf("%s has %v at %v, and its files have %v", tt.Topic, m, at, rows[at])
 			}
@@ -384,6 +401,13 @@ func (t *tiering) checkTopic(folder *tierFolder, tt tieredTopic, files []*tierFi
 		}
 	}
 	return errors.Join(wrong, t.checkSkipped(folder, tt))
+}
+
+func (t *tiering) identifyIn(topic string, got *testkit.Message) *message {
+	if identify := t.guests[topic]; identify != nil {
+		return identify(got.ValueB64)
+	}
+	return t.identifyLabelled(got.ValueB64, got.Headers)
 }
 
 // checkSkipped wants the count of messages that were never in a file. It is exact unless a file's fate is in doubt.
@@ -402,7 +426,8 @@ func (t *tiering) checkSkipped(folder *tierFolder, tt tieredTopic) error {
 		all += int(r.Next)
 	}
 	least, most := all-len(perhaps), all-len(surely)
-	if tt.Topic == toggledTopic { // What is deleted while tiering is off need not be counted.
+	// What is deleted while tiering is off need not be counted, and a guest is older than its rule.
+	if tt.Topic == toggledTopic || t.guests[tt.Topic] != nil {
 		least = 0
 	}
 	if tt.Skipped < least || tt.Skipped > most {

@@ -88,11 +88,12 @@ func tierTopics(w *world) {
 }
 
 func (t *tiering) setRule(topicOrPattern string) {
-	t.await("the rule", func() error { return turnOn(t.main.admin(), topicOrPattern) })
+	t.await("the rule", func() error { return t.turnOn(t.main.admin(), topicOrPattern) })
 }
 
-func turnOn(c *client.Client, topicOrPattern string) error {
-	body := fmt.Sprintf(`{"upload_ms":%d}`, between(time.Second, uploadMax).Milliseconds())
+func (t *tiering) turnOn(c *client.Client, topicOrPattern string) error {
+	body := fmt.Sprintf(`{"upload_ms":%d%s}`, between(time.Second, uploadMax).Milliseconds(),
+		t.localLimits(topicOrPattern))
 	return call(c, "PUT", "/broker/topics/"+topicOrPattern+"/tier", body, nil)
 }
 
@@ -113,7 +114,7 @@ func (t *tiering) step(c *client.Client) error {
 	case n < 94:
 		return call(c, "DELETE", "/broker/topics/"+toggledTopic+"/tier", "", nil)
 	case n < 99:
-		return turnOn(c, toggledTopic)
+		return t.turnOn(c, toggledTopic)
 	default:
 		l := t.ledgers[cutTopic]
 		l.partitions++
@@ -227,10 +228,11 @@ type tierStatus struct {
 	Topic, State, Reason, Location string
 	Deleted                        bool
 	Files, Bytes                   int
-	Lag                            int `json:"lag_messages"`
-	Skipped                        int `json:"skipped_messages"`
-	Missing                        int `json:"missing_files"`
-	Unknown                        int `json:"unknown_files"`
+	Lag                            int           `json:"lag_messages"`
+	Skipped                        int           `json:"skipped_messages"`
+	Missing                        int           `json:"missing_files"`
+	Unknown                        int           `json:"unknown_files"`
+	MissingShown                   []missingFile `json:"missing"`
 }
 
 func (t *tiering) statuses(c *client.Client) ([]tierStatus, error) {
@@ -243,6 +245,7 @@ func (t *tiering) statuses(c *client.Client) ([]tierStatus, error) {
 func (t *tiering) operate(c *client.Client) error {
 	all, err := t.statuses(c)
 	for _, st := range all {
+		t.putBack(st)
 		switch {
 		case err != nil || (t.writing && oneIn(2)):
 		case st.State == "paused":
@@ -253,7 +256,7 @@ func (t *tiering) operate(c *client.Client) error {
 	}
 	isOn := func(st tierStatus) bool { return st.Topic == toggledTopic && st.State != "off" }
 	if err == nil && !t.writing && !slices.ContainsFunc(all, isOn) {
-		return turnOn(c, toggledTopic)
+		return t.turnOn(c, toggledTopic)
 	}
 	return err
 }
@@ -273,8 +276,9 @@ func (t *tiering) prune(c *client.Client, topic string) error {
 }
 
 // aboutSkips reports whether a problem says that messages were deleted before their upload, in a topic that does so.
-// One batch can nearly fill sizedTopic, which is then at risk.
-func aboutSkips(p health.Problem) bool {
-	return (p.Kind == health.TierLoss && strings.HasPrefix(p.Subject, "history.")) ||
+// One batch can nearly fill sizedTopic, which is then at risk. t may be nil.
+func (t *tiering) aboutSkips(p health.Problem) bool {
+	isGuest := t != nil && t.guests[p.Subject] != nil
+	return (p.Kind == health.TierLoss && (isGuest || strings.HasPrefix(p.Subject, "history."))) ||
 		(p.Kind == health.TierAtRisk && p.Subject == sizedTopic)
 }

@@ -37,6 +37,7 @@ type setup struct {
 	flags   []string // of every server
 	backups bool     // two nodes of the cluster have a continuous backup
 	tiered  bool     // the servers have a bucket for tiered topics
+	evicts  bool     // the rules of the workload "tiering" have local limits
 	routed  bool     // names that begin with "far." belong to the centre
 
 	roundTrip time.Duration // between any two machines

@@ -18,6 +18,9 @@ var variableLimits = []struct{ file, name, kind string }{
 	{"broker/eval/limits.go", "pipeRowsBytes", "int"},
 	{"raftlog/limits.go", "cacheEntries", "int"},
 	{"tier/listing.go", "listEvery", "time.Duration"},
+	{"tier/listing.go", "listLostEvery", "time.Duration"},
+	{"tier/faults.go", "scrubStep", "time.Duration"},
+	{"tier/faults.go", "scrubSteps", "uint64"},
 }
 
 // varyLimits makes variables of them, which begin with the constants' values.
