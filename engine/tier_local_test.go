@@ -260,7 +260,8 @@ func TestARepairKeepsTheEntriesOfEvictedFiles(t *testing.T) {
 	w.cutAt(topic.Partition(0), 1)
 	cut, end := uint64(len(w.frames)), TierEnd{Mark: Mark{1, 25}}
 	testkit.Must(t, w.putHead(1, func(m *Manifest) *TierFile {
-		m.Next, m.Files, m.Ends = 1, 1, []TierEnd{end, end}
+		m.Next, m.Files = 1, 1
+		m.Ends = []TierEnd{end, end}
 		m.Evicted, m.Local = 1, []Mark{{}, end.Mark}
 		return &TierFile{Name: "file", Bytes: 300, Messages: 1, Parts: []TierPart{{First: 1, End: end}, {End: end}}}
 	}))
