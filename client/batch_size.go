@@ -20,7 +20,7 @@ func (s *batchSize) adjust(o ProducerOptions, q *Request, offer rowOffer, err er
 	s.grows = s.grows && !isTooLarge(err) && !q.trial.tooLarge
 	s.bytes = o.BatchBytes
 	if sent := q.trial.rowBytes; s.grows && err == nil && sent > 0 && q.batch.keyed && o.Partition == nil {
-		aim := o.BatchBytes - o.BatchBytes/16 // The next may compress a little worse.
+		aim := o.BatchBytes - o.BatchBytes/64 // The next may compress a little worse.
 		fits := int(int64(aim) * int64(q.batch.lineBytes) / int64(sent))
 		held := min(o.InFlight, inFlightDefault) * o.BatchBytes / batchesHeldMin
 		s.bytes = max(s.bytes, min(fits, held, offer.partitions*shareBytesEnough, offer.bytesMax))
