@@ -121,6 +121,8 @@ func TestRetentionDoesNotWaitForAnExportOnAFullDisk(t *testing.T) {
 	waitFor(t, "retention waits", func() bool { return waiting() == "1" })
 	shortage.Store(uint32(aof.NoData))
 	waitFor(t, "retention goes on", func() bool { return f.floorOf("t", 1) > 10 && waiting() == "0" })
+	free()
+	f.awaitMemoryReleased() // A page that is still with the renderer at the stop would look like a leak.
 }
 
 func TestAFollowerForwardsTheExportOfATopicThatRetentionTrims(t *testing.T) {
