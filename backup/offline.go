@@ -124,6 +124,8 @@ func (o *Offline) Contents(context.Context) (*aof.Contents, error) {
 	c, err := o.log.Contents(o.committed)
 	if err == nil {
 		c.Incomplete = c.Incomplete || o.missing != ""
+	}
+	if err == nil && o.state != nil {
 		c.Evicted = o.state.EvictedMessages()
 	}
 	return c, err
