@@ -202,7 +202,9 @@ func (w *deadLetterWriter) findWritten() error {
 					w.nextOffset = offset + 1
 				}
 			}
-			return len(w.written) == 0 // they were written together
+			// They were written in one section, which the tier store may give in pieces.
+			evicted := sec.Base < w.broker.Engine().LocalFloor(w.from.Stream)
+			return len(w.written) == 0 || (evicted && w.nextOffset == sec.Base+uint64(sec.Count))
 		})
 		if err == nil && next < end && len(w.written) == 0 {
 			return errMoveSuperseded

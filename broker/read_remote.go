@@ -19,7 +19,7 @@ const (
 // problem.Damaged.
 type Remote interface {
 	// Read visits the messages of a range and no others, until visit returns false. It skips those that are deleted
-	// or in a repair's gap; any other that it lacks is an error. It blocks.
+	// or in a repair's gap; any other that it lacks is an error. It may cut the log's sections anywhere. It blocks.
 	Read(q RemoteRead, visit func(record.Section) bool) error
 	// Prefetch is the Broker's.
 	Prefetch(s record.Stream, offset uint64, done func()) (ready bool, err error)

@@ -55,8 +55,11 @@ func (w *twoTiers) evict(floor uint64) {
 
 func (w *twoTiers) Read(q RemoteRead, visit func(record.Section) bool) error {
 	for _, sec := range w.sections {
-		if w.down == nil && sec.Base+3 > q.Offset && sec.Base < q.End && !visit(CutSection(sec, q.Offset, q.End)) {
-			break
+		end := min(sec.Base+uint64(sec.Count), q.End)
+		for at := max(sec.Base, q.Offset); w.down == nil && at < end; at += 3 {
+			if !visit(CutSection(sec, at, min(at+3, end))) {
+				return nil
+			}
 		}
 	}
 	return w.down
@@ -66,7 +69,7 @@ type freeingLog struct{ *twoTiers }
 
 func (l freeingLog) Read(s record.Stream, at, end uint64, _ bool, visit func(record.Section) bool) (uint64, error) {
 	for _, sec := range l.sections {
-		switch behind := sec.Base + 3; {
+		switch behind := sec.Base + uint64(sec.Count); {
 		case behind <= at || sec.Base >= end:
 		case behind > l.Engine().LocalFloor(s):
 			at = behind
