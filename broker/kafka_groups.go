@@ -48,8 +48,9 @@ func (b *Broker) CountExpiredMembers(n int) { b.loops[0].counters.MembersExpired
 // CommandBytesMax is the size of the largest command that fits a frame.
 func (b *Broker) CommandBytesMax() int { return b.options.FrameBytesMax - batchOverheadMax }
 
-// OwnCall is a call that the leader makes for no client.
+// OwnCall is a call that the leader makes for no client. It waits until the loops have begun.
 func (b *Broker) OwnCall() (c *Call, cancel func()) {
+	b.awaitStart()
 	return b.loops[0].NewCall(Request{Access: LeaderOnly})
 }
 
