@@ -196,7 +196,10 @@ func TestQueueGroupPassesOverWhatTheStoreCannotGive(t *testing.T) {
 		r.await(queue, `"dead_letters":1`, `"dead_pending":1`, `"delivered":12`, `"expired":0`)
 
 		r.store.Heal()
-		for i, j := range r.takeAll("cold", 99) {
+		jobs := r.takeAll("cold", 99)
+		// The retry and the new jobs are read side by side, so either may come first.
+		slices.SortStableFunc(jobs, func(a, b twinJob) int { return b.Attempt - a.Attempt })
+		for i, j := range jobs {
 			offset, attempt := i+1, 1
 			if i == 0 {
 				offset, attempt = 0, 2
