@@ -200,7 +200,8 @@ func TestEvictionEmptiesAFullDisk(t *testing.T) {
 	produce := func() error {
 		a := l.nextOfSize(100_000)
 		at, err := n.direct().Produce(ctx, cutTopic, a.forClient())
-		if l.record(a, &at, err); err != nil {
+		l.record(a, &at, err)
+		if err != nil {
 			delete(l.attempts, a.message)
 		}
 		return err

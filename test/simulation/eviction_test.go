@@ -33,7 +33,10 @@ var (
 	errDamaged         = client.Code("storage_damaged")
 )
 
-func lookForLostFilesSoon() { listLostEvery, scrubStep, scrubSteps = 3*time.Second, 4*time.Second, 7 }
+func lookForLostFilesSoon() {
+	listLostEvery = 3 * time.Second
+	scrubStep, scrubSteps = 4*time.Second, 7
+}
 
 // localLimits is the end of a rule. The orders always evict by age, so in the end only their files have them.
 func (t *tiering) localLimits(topic string) string {
