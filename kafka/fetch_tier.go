@@ -48,7 +48,8 @@ func (f *fetch) fetchEvicted() (leftOut bool) {
 		failing = failing || (r.err != nil && isStoreError(r.err))
 		leftOut = leftOut || failing || r.postponed
 	}
-	switch until := f.header.began + int64(fetchStoreWait); {
+	until := f.header.began + int64(fetchStoreWait)
+	switch {
 	case failing && !local:
 		f.minBytes, f.until = max(f.minBytes, 1), until
 	case held != nil && !local:

@@ -72,7 +72,8 @@ func TestManyReadersOutlastAFrozenStore(t *testing.T) {
 	for n := range 20 {
 		w.do("POST", "/broker/topics/local/produce", "msg-%d %100000s", n, "")
 		r := w.reader("local")
-		if _, err := r.page("GET", "/broker/consume/T/g/0?from_ts_ms=1", "", ""); len(r.got) == 0 {
+		_, err := r.page("GET", "/broker/consume/T/g/0?from_ts_ms=1", "", "")
+		if err != nil || len(r.got) == 0 {
 			t.Errorf("a local search: %v", err)
 		}
 	}
