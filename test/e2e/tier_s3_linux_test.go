@@ -189,7 +189,8 @@ func outage(t *testing.T, c *cluster.Fixture, g *gate) {
 // duckDBFinds wants exactly the orders that were produced in the bucket, as another S3 client lists it.
 func duckDBFinds(t *testing.T, endpoint string, status tierStatus, counts []int) {
 	cmd := exec.CommandContext(t.Context(), parquetPython, "testdata/tier_rows.py", status.Location)
-	cmd.Env, cmd.Stderr = append(proc.S3Env(endpoint), "HOME="+t.TempDir(), "AWS_EC2_METADATA_DISABLED=true"), t.Output()
+	cmd.Env = append(proc.S3Env(endpoint), "HOME="+t.TempDir(), "AWS_EC2_METADATA_DISABLED=true")
+	cmd.Stderr = t.Output()
 	out, err := cmd.Output()
 	testkit.Must(t, err)
 	rows := json.NewDecoder(bytes.NewReader(out))
