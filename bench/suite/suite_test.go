@@ -208,7 +208,7 @@ func TestWholeRun(t *testing.T) {
 	check("report.md", true, "## Builds compared", "| 64 | ayder A | 1.0 k | 1.00 |")
 	check("report.md", false, "**Failed:**", "a table of queues")
 	check(featuresFile, true, "a table of queues")
-	check(pageFile, true, "`queues` (2 times)")
+	check("report.md", true, "`queues` (2 times)")
 	check(recordFile, true, `"queues: Ayder, take and ack":[400]`)
 	check(featuresFile, false, "**failed**")
 	if err := start("-parts", "compare", "-node-flags", "--other"); err != nil {
