@@ -38,6 +38,7 @@ var variants = []variant{{"no uploads", false}, {"uploads", true}}
 
 type config struct {
 	ayder, dir, store, profiles string
+	storeDir                    string
 	flags                       []string // of ayder
 	rounds, batch, memoryMiB    int
 	rateMB                      float64
@@ -64,6 +65,7 @@ func run(args []string, out io.Writer) (err error) {
 	f.StringVar(&c.ayder, "ayder", "", "the server; built from this tree if not given")
 	f.StringVar(&c.dir, "dir", "", "where the data goes; the temporary directory if not given")
 	f.StringVar(&c.store, "store", "directory", "directory, minio or seaweedfs; .ci/run s3 installs those two")
+	f.StringVar(&c.storeDir, "store-dir", "", "where the store has its files, such as another disk; -dir if not given")
 	f.StringVar(&c.profiles, "profiles", "", "a `directory` for the servers' profiles; taking them delays writes")
 	f.IntVar(&c.rounds, "rounds", 4, "in which each server has a turn")
 	f.DurationVar(&c.turn, "turn", 20*time.Second, "how long the load of a turn lasts")
