@@ -71,6 +71,7 @@ func mustHaveEntries(t *testing.T, s *servertest.Server, want ...string) {
 }
 
 func TestTheLogKeepsAManifestsEntriesUntilTheyAreDead(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	s := startSingle(t, servertest.Options{})
 	s.must("POST", "/broker/topics", `{"name":"secret-topic","partitions":1}`)
