@@ -164,7 +164,7 @@ func (e *rowEncoder) addRow(share []int32) {
 		}
 	}
 	extra := binarypage.StoredExtra{
-		Count: uint32(len(share)), Size: uint32(len(e.records)), Codec: binarypage.SnappyCodec, Places: e.places,
+		Count: uint32(len(share)), Size: uint32(len(e.records)), Codec: snappyCodec, Places: e.places,
 	}
 	valueAt := len(e.out)
 	e.out = snappy.Encode(e.out, e.records)

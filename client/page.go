@@ -89,7 +89,7 @@ func pagesIn(resp *http.Response) iter.Seq2[*page, error] {
 			case err == nil:
 				sent := time.Duration(binary.LittleEndian.Uint32(head[4:])&(1<<24-1)) * time.Millisecond
 				size := int64(binary.LittleEndian.Uint32(head[:]))
-				p = &page{isBinary: true, sent: sent, compressed: head[7] == binarypage.SnappyCodec}
+				p = &page{isBinary: true, sent: sent, compressed: head[7] == snappyCodec}
 				p, err = readPage(io.LimitReader(resp.Body, size), size, p)
 			case err == io.EOF && !first:
 				return

@@ -10,6 +10,8 @@ import (
 	"ayder/internal/snappy"
 )
 
+const snappyCodec = binarypage.SnappyCodec
+
 // acceptStored asks for all that take can decode. Older servers ignore the parameters.
 const acceptStored = binarypage.Type + ";extra=binary;codecs=snappy, application/json;q=0.9"
 
@@ -31,7 +33,7 @@ var expandBuffers = sync.Pool{New: func() any { return new([]byte) }}
 // storedHead returns how many messages a stored batch has, and their expanded size. count is 0 if it is malformed.
 func storedHead(row *binarypage.Message) (count, size int) {
 	e, ok := row.StoredExtra()
-	if !ok || len(e.Places) > 0 || e.Codec != binarypage.SnappyCodec || e.Size > trustedLengthMax || e.Count > e.Size {
+	if !ok || len(e.Places) > 0 || e.Codec != snappyCodec || e.Size > trustedLengthMax || e.Count > e.Size {
 		return 0, 0
 	}
 	return int(e.Count), int(e.Size)

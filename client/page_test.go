@@ -41,7 +41,7 @@ func FuzzBinaryPage(f *testing.F) {
 	b.Add(&binarypage.Message{Flags: binarypage.BinaryExtra, Extra: appendHeaders(nil, map[string]string{"a": "b"})})
 	b.Add(&binarypage.Message{
 		Flags: binarypage.IsStored, Value: snappy.Encode(nil, []byte(record+record)),
-		Extra: []byte{0: 2, 4: byte(2 * len(record)), 8: binarypage.SnappyCodec, 11: 0},
+		Extra: []byte{0: 2, 4: byte(2 * len(record)), 8: snappyCodec, 11: 0},
 	})
 	for _, counts := range []string{`{"count":3}`, `{"count":1},{"count":2}`, `{"count":2},{"count":1}`} {
 		f.Add([]byte(string(b.Bytes()) + `{"partitions":[` + counts + "]}"))

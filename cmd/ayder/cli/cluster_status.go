@@ -65,6 +65,9 @@ func (s *session) showStatus(v *health.Survey, problems *health.List, allWell st
 	return err
 }
 
+// nodeLine is a node in the answer as JSON.
+type nodeLine = health.Summary
+
 // fault is a problem in the answer as JSON.
 type fault struct {
 	NodeID  string      `json:"node_id,omitempty"` // empty: the cluster as a whole
@@ -76,11 +79,11 @@ type fault struct {
 
 func (s *session) showStatusJSON(v *health.Survey, problems *health.List) error {
 	out := struct {
-		OK      bool             `json:"ok"`
-		Nodes   []health.Summary `json:"nodes"`
-		Wrong   []fault          `json:"wrong"`
-		Notes   []fault          `json:"notes"`
-		Omitted int              `json:"omitted"`
+		OK      bool       `json:"ok"`
+		Nodes   []nodeLine `json:"nodes"`
+		Wrong   []fault    `json:"wrong"`
+		Notes   []fault    `json:"notes"`
+		Omitted int        `json:"omitted"`
 	}{problems.Wrong() == 0, v.Summaries(), []fault{}, []fault{}, problems.Omitted()}
 	for _, p := range problems.Problems {
 		list := &out.Wrong
