@@ -21,6 +21,7 @@ const NotSurveyed = "the other nodes were not asked, because this one does not f
 // insideView is a node's answer to GET /admin/problems.
 type insideView struct {
 	List
+	OK    bool      `json:"ok"`
 	Nodes []Summary `json:"nodes"` // older versions have none
 }
 
@@ -94,6 +95,8 @@ func (v *Survey) askInside(ctx context.Context) {
 		v.noView = errors.New("this version cannot ask the other nodes")
 	case err != nil:
 		v.noView = fmt.Errorf("asking through another node failed: %w", err)
+	case !view.OK: // Any other JSON would pass for an empty list of problems.
+		v.noView = errors.New("the node that was asked has sent no survey")
 	case slices.ContainsFunc(view.Problems, func(p Problem) bool { return p.Reason == NotSurveyed }):
 		v.noView = errors.New("the nodes do not ask each other (AYDER_HA_FORWARD=0)")
 	case view.Nodes != nil && slices.ContainsFunc(v.Nodes, func(n *Node) bool {

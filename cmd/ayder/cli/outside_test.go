@@ -27,12 +27,15 @@ func hide(t *testing.T, all []*staged) {
 }
 
 // surveyOf is a survey as the releases without rows for the nodes make it.
-func surveyOf(problems ...health.Problem) *health.List {
+func surveyOf(problems ...health.Problem) any {
 	l := &health.List{}
 	for _, p := range problems {
 		l.Add(p)
 	}
-	return l
+	return struct {
+		OK bool `json:"ok"`
+		*health.List
+	}{true, l}
 }
 
 func TestClusterStatusFromOutside(t *testing.T) {
@@ -66,7 +69,7 @@ func TestClusterStatusFromOutside(t *testing.T) {
 		},
 		"no survey, but every port": {func([]*staged) {}, []int{2, 1, 0}, 0, []string{"1.2.3\n\nnothing is wrong"}},
 		"the survey of a node that has lost its list": {
-			func(a []*staged) { a[1].survey = map[string]any{"nodes": []health.Summary{{NodeID: "n2"}}} },
+			func(a []*staged) { a[1].survey = map[string]any{"ok": true, "nodes": []health.Summary{{NodeID: "n2"}}} },
 			[]int{1},
 			1,
 			[]string{"n3: it cannot be reached from here, so its state is unknown"},
