@@ -88,6 +88,9 @@ func (s *scan) seekEnd(at *extent) error {
 			}
 			return looked == seekEndMessages
 		}
+		if run > 0 && offset != first+run && first < s.engine.LocalFloor(at.stream) {
+			run = 0 // The tier store passes over older messages, however late they were stored.
+		}
 		run++
 		if run == 1 {
 			first = offset

@@ -259,3 +259,20 @@ func TestPipelineWaitsForTheStore(t *testing.T) {
 		}
 	})
 }
+
+// The store passes over files by their timestamps, so wrong times on both sides of one must not count as a row.
+func TestAWrongTimeEndsNoRangeAmongEvictedMessages(t *testing.T) {
+	t.Parallel()
+	const within, past = 1000, 1_000_000
+	r := startTwinRig(t)
+	for _, file := range [][]int{{within, past}, {within, within}, slices.Repeat([]int{past}, 16)} {
+		for _, ms := range file {
+			r.c.MustDo(t, "POST", fmt.Sprint("/broker/topics/cold/produce?partition=0&ts_ms=", ms), "{}")
+		}
+		r.Evict(t, "cold")
+	}
+	got := r.post("/broker/query", `{"source":{"topic":"cold","from_ts_ms":1,"to_ts_ms":2000}}`)
+	if !strings.Contains(string(got.Body), `"matched":3,`) {
+		t.Error(&got)
+	}
+}
