@@ -143,7 +143,8 @@ func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver fun
 			continue
 		}
 		m, err := q.message(ref, isNew, want.Limit-got.Count, nowMs)
-		if m == nil && err == nil && q.group.PassesOver(engine.QueueSource{Stream: ref.Stream, New: isNew}) {
+		from := engine.QueueSource{Stream: ref.Stream, New: isNew}
+		if m == nil && err == nil && q.group.PassesOver(from) && q.isEvicted(ref) {
 			passed++
 			if _, _, others := d.Next(nowMs); others {
 				continue

@@ -118,8 +118,16 @@ func (d *Dispatcher) earliest(state jobState) (ref QueueRef, dueMs uint64) {
 	dueMs = heldMs
 	if d.state.counts[state] > 0 {
 		for l := range d.state.allLanes {
-			if ms := l.jobs.dueMs(state); ms < dueMs && (state != jobWaiting || !d.passesOver(l, false)) {
+			ms := l.jobs.dueMs(state)
+			switch {
+			case ms >= dueMs:
+			case state != jobWaiting || !d.passesOver(l, false):
 				first, dueMs = l, ms
+			default:
+				if offset, ms := l.jobs.earliestFrom(state, d.engine().LocalFloor(l.stream)); ms < dueMs {
+					first, dueMs = nil, ms
+					ref = QueueRef{l.stream, offset}
+				}
 			}
 		}
 	}

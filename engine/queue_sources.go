@@ -6,7 +6,7 @@ import (
 	"ayder/internal/record"
 )
 
-// QueueSource is where a queue group takes from: a partition's new messages, or else its jobs that are due.
+// QueueSource is where a queue group takes from: a partition's new messages, or else its evicted jobs that are due.
 type QueueSource struct {
 	Stream record.Stream
 	New    bool

@@ -193,6 +193,28 @@ func (t *jobTable) earliest(state jobState) uint64 {
 	}
 }
 
+// earliestFrom is earliest and dueMs for the jobs from an offset on. There need not be any.
+func (t *jobTable) earliestFrom(state jobState, from uint64) (offset, dueMs uint64) {
+	dueMs = neverMs
+	for i := t.search(from); i < len(t.jobs); i++ {
+		if j := t.at(i); j.state == state && j.dueMs < dueMs {
+			offset, dueMs = j.offset, j.dueMs
+		}
+	}
+	var first *jobTable
+	for i := t.childIndex(from); i < len(t.children); i++ {
+		if kid := &t.children[i]; kid.first < from {
+			offset, dueMs = kid.earliestFrom(state, from)
+		} else if kid.dueMs(state) < dueMs {
+			first, dueMs = kid, kid.dueMs(state)
+		}
+	}
+	if first != nil {
+		offset = first.earliest(state)
+	}
+	return offset, dueMs
+}
+
 func (t *jobTable) note(state jobState, atMs, dueMs uint64) {
 	if state == jobWaiting {
 		t.notAtMs = max(t.notAtMs, ^atMs)

@@ -232,6 +232,10 @@ func checkJobTable(t *testing.T, table *jobTable, want []job) {
 			!slices.Equal(slices.Collect(table.from(state, some[half].offset)), some[half:]) {
 			t.Fatalf("state %d: the first is due at %d, want %+v", state, table.dueMs(state), first)
 		}
+		first = slices.MinFunc(some[half:], func(a, b job) int { return cmp.Compare(a.dueMs, b.dueMs) })
+		if offset, ms := table.earliestFrom(state, some[half].offset); offset != first.offset || ms != first.dueMs {
+			t.Fatalf("state %d: of the later half, offset %d is due at %d, want %+v", state, offset, ms, first)
+		}
 	}
 }
 

@@ -276,3 +276,20 @@ func TestAWrongTimeEndsNoRangeAmongEvictedMessages(t *testing.T) {
 		t.Error(&got)
 	}
 }
+
+func TestLocalRetriesPassAnEvictedOneInTheirPartition(t *testing.T) {
+	t.Parallel()
+	const queue = "/broker/queues/cold/g"
+	r := startTwinRig(t)
+	r.add(0, 0, 1)
+	evicted, _ := r.take("cold", "")
+	r.evict(r.store.Fail)
+	r.add(0, 1, 2)
+	local, _ := r.take("cold", "")
+	r.do("POST", queue+"/nack?delay_ms=0&receipt="+evicted[0].Receipt, "")
+	r.do("POST", queue+"/nack?delay_ms=0&receipt="+local[0].Receipt, "")
+	local, code := r.take("cold", "")
+	if len(local) != 1 || local[0].Offset != 1 {
+		t.Fatalf("%v, error %q", local, code)
+	}
+}
