@@ -70,7 +70,7 @@ func take(l *loop, x *exchange) (reply, error) {
 		return w.awaitJob(), nil
 	case x.wait.ack != nil: // which is in the last batch, or in one before it
 		return reply{}, w.queue.AfterCommit(l.broker.LastBatch())
-	case got.Unreadable != nil:
+	case got.Unreadable != nil && !x.wait.take.acked: // or the worker would think that its acknowledgement has failed
 		return reply{}, got.Unreadable
 	}
 	return reply{status: 200, body: l.body}, nil

@@ -293,3 +293,19 @@ func TestLocalRetriesPassAnEvictedOneInTheirPartition(t *testing.T) {
 		t.Fatalf("%v, error %q", local, code)
 	}
 }
+
+// After an error the worker would send its receipt again, and be told that it has lost the job.
+func TestATakeThatAcknowledgesDoesNotFailWithTheStore(t *testing.T) {
+	t.Parallel()
+	r := startTwinRig(t)
+	r.add(0, 0, 1)
+	r.evict(r.store.Fail)
+	r.add(1, 0, 2)
+	jobs, _ := r.take("cold", "")
+	for i, params := range []string{"", "&wait_ms=10&linger_ms=5"} {
+		if _, code := r.take("cold", "&ack="+jobs[i].Receipt+params); code != "" {
+			t.Errorf("with %q: error %s", params, code)
+		}
+	}
+	r.await("/broker/queues/cold/g", `"acked":2,`)
+}
