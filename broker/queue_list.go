@@ -144,11 +144,11 @@ func (c *Call) scanDelayed(from engine.QueueRef, end uint64, visit messageVisit)
 }
 
 // scanMessages visits those from a place to before offset end.
-func (c *Call) scanMessages(from engine.QueueRef, end uint64, visit messageVisit) error {
+func (c *Call) scanMessages(from engine.QueueRef, end uint64, visit messageVisit) (err error) {
 	if from.Offset >= end {
 		return nil
 	}
-	return c.Offload(func(r Reader) error {
+	scan := func(r Reader) error {
 		next, err := r.Read(from.Stream, from.Offset, end, true, func(sec record.Section) bool {
 			var m record.Record
 			ref := engine.QueueRef{Stream: from.Stream, Offset: sec.Base}
@@ -163,5 +163,10 @@ func (c *Call) scanMessages(from engine.QueueRef, end uint64, visit messageVisit
 			return c.broker.unreadable(engine.QueueRef{Stream: from.Stream, Offset: next}, err)
 		}
 		return nil
-	})
+	}
+	if !c.broker.IsEvicted(from.Stream, from.Offset, end) {
+		return c.Offload(scan)
+	}
+	c.YieldTurn(func() { err = c.Offload(scan) }) // Other calls of its lane must not wait for the tier store.
+	return err
 }

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"ayder/server/servertest"
@@ -308,4 +309,21 @@ func TestATakeThatAcknowledgesDoesNotFailWithTheStore(t *testing.T) {
 		}
 	}
 	r.await("/broker/queues/cold/g", `"acked":2,`)
+}
+
+func TestListsOfJobsWaitForTheStoreWithoutTheirTurn(t *testing.T) {
+	t.Parallel()
+	const lists = 16
+	r := startTwinRig(t)
+	r.c.MustDo(t, "POST", "/broker/topics/cold/produce?delay_ms=86400000", "later")
+	r.do("PUT", "/broker/queues/cold/g", "{}")
+	r.evict(r.store.Freeze)
+	var running sync.WaitGroup
+	for range lists {
+		c := r.Connect(t)
+		running.Go(func() { _, _ = c.Get("/broker/queues/cold/g/jobs") })
+	}
+	testkit.Eventually(t, "all lists wait", func() bool { return r.TierReader().Stats().Waiting == lists })
+	r.store.Heal()
+	running.Wait()
 }
