@@ -55,6 +55,9 @@ func (q *Queue) endEvictedLoad(from engine.QueueSource, err error) {
 			q.loop.SetTimer(&s.timer, q.loop.net.Now()+int64(queueStoreRetryAfter), func(int64) {
 				q.forgetStoreFailures()
 				q.markDirtyAndWake()
+				if q.worker != nil { // it reports the failure until its next take, even if those jobs are gone
+					q.worker.takeAgain()
+				}
 			})
 		}
 		s.failed[from], s.err = true, err

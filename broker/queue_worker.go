@@ -175,10 +175,7 @@ func (w *Worker) Take(want Take, claim func() *budget.Claim) ([]Job, error) {
 			w.unreadable.Store(nil)
 		}
 		if err == nil && !full && (got.Count == 0 || !q.ready()) && !w.waits.Swap(true) {
-			q.Await(&w.taker, func() {
-				w.waits.Store(false)
-				w.Wake()
-			})
+			q.Await(&w.taker, w.takeAgain)
 		}
 		return command{batch: got.Batch}, err
 	})
@@ -198,6 +195,13 @@ func (w *Worker) Take(want Take, claim func() *budget.Claim) ([]Job, error) {
 		return nil, err
 	}
 	return jobs, nil
+}
+
+// takeAgain runs on the loop, and ends the wait for a job.
+func (w *Worker) takeAgain() {
+	w.taker.Cancel()
+	w.waits.Store(false)
+	w.Wake()
 }
 
 func (d Delivery) clone() Delivery {

@@ -327,3 +327,16 @@ func TestListsOfJobsWaitForTheStoreWithoutTheirTurn(t *testing.T) {
 	r.store.Heal()
 	running.Wait()
 }
+
+func TestAPushStopsFailingWhenItsUnreadableJobsAreGone(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	const endpoint = "/broker/queues/cold/g/push"
+	r := startTwinRig(t)
+	r.add(0, 0, 5)
+	r.evict(r.store.LoseFiles)
+	r.do("PUT", endpoint, `{"remote":"r"}`)
+	r.await(endpoint, `"state":"failing"`)
+	r.do("POST", "/broker/queues/cold/g/purge", "")
+	r.await(endpoint, `"state":"running"`)
+}
