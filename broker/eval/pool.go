@@ -45,7 +45,7 @@ type Pool struct {
 	jobs    chan func(*Worker)
 	extra   chan func(*Worker) // see AddAnyway
 	turns   chan struct{}      // holds a token for each job that runs now
-	slots   *budget.Semaphore  // for the jobs of Do, until they end
+	slots   *budget.Semaphore  // for the jobs of Do, until they end or are replaced
 	quit    chan struct{}
 	once    sync.Once
 	done    sync.WaitGroup
@@ -68,7 +68,8 @@ type Worker struct {
 	pages    [2]scanPage
 	began    int64 // its turn
 	hasTurn  bool
-	replaced bool // by a stand-in, so its goroutine ends with the job
+	replaced bool          // by a stand-in, so its goroutine ends with the job
+	seat     *budget.Claim // of its job, if Do has added that
 }
 
 // Reader is the worker's own.
@@ -141,7 +142,9 @@ func (p *Pool) Do(ctx context.Context, owner any, job func(*Worker) error) error
 			seat.Release()
 			return
 		}
+		w.seat = seat
 		err := job(w)
+		w.seat = nil
 		seat.Release()
 		result <- err
 	})
@@ -204,12 +207,14 @@ func (w *Worker) close() {
 	}
 }
 
-// aside calls wait without the worker's turn. A new goroutine takes its place, so that no job queues behind it.
+// aside calls wait without the worker's turn. A new goroutine takes its place, so that no job queues behind it, or is
+// refused because of it.
 func (w *Worker) aside(wait func()) {
 	p := w.pool
 	if !w.replaced {
 		if w.replaced = p.standIns.Add(1) <= int64(p.options.StandIns); w.replaced {
 			p.done.Go(p.work)
+			w.seat.Release()
 		} else {
 			p.standIns.Add(-1)
 		}

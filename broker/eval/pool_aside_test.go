@@ -77,3 +77,23 @@ func TestAJobThatHasWaitedGoesOnIfItsStandInWaitsForIt(t *testing.T) {
 		}
 	})
 }
+
+func TestJobsThatWaitForTheStoreLeaveTheirOwnerItsPlaces(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const waits = 20
+		p, _ := poolWithStandIns(waits)
+		defer p.Close()
+		store := make(chan struct{})
+		defer close(store)
+		for range waits {
+			go p.Do(t.Context(), "token", func(w *Worker) error {
+				awaitStore(w, store)
+				return nil
+			})
+			synctest.Wait()
+		}
+		if err := p.Do(t.Context(), "token", func(*Worker) error { return nil }); err != nil {
+			t.Errorf("a local read: %v", err)
+		}
+	})
+}
