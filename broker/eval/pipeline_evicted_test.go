@@ -86,3 +86,21 @@ func TestDiscardingWaitsForTheStore(t *testing.T) {
 		t.Errorf("%v; letters: %v", err, s.letters)
 	}
 }
+
+func TestAStateIsSavedOnceItsReplayWouldNeedTheStore(t *testing.T) {
+	f := newStore(t, 1, "l")
+	s := f.pipeline("p", countByID, "l")
+	f.produceTo("l", 0, timed(0, 100)...)
+	s.drain()
+	f.produceTo("l", 0, timed(100, 101)...)
+	s.drain()
+	f.evict("l")
+	s.drain()
+	s.worker.readers[0] = slowStore{
+		Reader: &f.log, stream: f.topic("l").Partition(0).Stream(), err: problem.TierUnavailable,
+	}
+	s.restart()
+	if err := s.run().Err; err != nil {
+		t.Errorf("with the store down: %v", err)
+	}
+}

@@ -104,7 +104,7 @@ func (r *Executor) scanPartition(c *pipeCursor, now int64) {
 	s := &r.sources[c.source]
 	s.stamps |= c.partition.Stamps()
 	s.written = s.written || c.end > 0
-	if c.saved < c.read && c.saved < c.partition.Floor() {
+	if c.saved < c.read && c.saved < c.partition.FirstLocal() {
 		r.saveSoon()
 	}
 }

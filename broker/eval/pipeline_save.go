@@ -47,8 +47,9 @@ func (r *Executor) saveDue() bool {
 	return r.mustSave || r.unsavedBytes >= r.stateBytes() || r.unsavedSteps >= pipeJournalSteps
 }
 
-// saveSoon is for a journal that needs deleted messages. The log keeps those only if their step was applied first,
-// which the executor cannot know. Retention deletes all the time, so a large state is saved for it only now and then.
+// saveSoon is for a journal that needs deleted or evicted messages. The log keeps deleted ones only if their step was
+// applied first, which the executor cannot know, and a restart should not wait for the tier store. Retention deletes
+// all the time, so a large state is saved for it only now and then.
 func (r *Executor) saveSoon() {
 	if !r.journaled {
 		return
