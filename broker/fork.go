@@ -5,7 +5,6 @@ import (
 	"slices"
 	"sort"
 	"sync"
-	"sync/atomic"
 
 	"ayder/broker/eval"
 	"ayder/broker/problem"
@@ -137,13 +136,10 @@ func (b *Broker) ForkOffset(p *engine.Partition, at Fork) (uint64, error) {
 		return p.Floor(), nil
 	}
 	s := b.forks.searchOf(t, at)
-	switch ends, n := s.ends.Load(), int(p.Stream().Partition); {
-	case ends == nil:
-		return 0, &Wait{read: func(done func(error)) { s.await(b, t, at, done) }}
-	case n < len(*ends):
-		return (*ends)[n], nil
+	if end, found := s.end(p); found {
+		return end, nil
 	}
-	return 0, nil // The partition was added after the search, and so after the fork.
+	return 0, &Wait{read: func(done func(error)) { s.await(b, t, p, at, done) }}
 }
 
 // ForkOffset is Broker.ForkOffset, and waits for the search.
@@ -165,10 +161,10 @@ type forkInTopic struct {
 
 // forkSearch finds where each partition of a topic ended at a fork.
 type forkSearch struct {
-	ends atomic.Pointer[[]uint64]
-
-	mu      sync.Mutex
-	waiting []func(error) // for the job that runs; they hold no worker meanwhile
+	mu   sync.Mutex
+	ends map[uint32]uint64 // by partition
+	// For the jobs that run, by the partition that each searches, or nil for all. They hold no worker meanwhile.
+	waiting map[*engine.Partition][]func(error)
 }
 
 func (f *forkSearches) searchOf(t *engine.Topic, at Fork) *forkSearch {
@@ -182,23 +178,35 @@ func (f *forkSearches) searchOf(t *engine.Topic, at Fork) *forkSearch {
 		f.byTopic, f.offsets = map[forkInTopic]*forkSearch{}, 0
 	}
 	const entry = 16 // what a search takes besides its offsets, in their size
-	f.byTopic[key] = new(forkSearch)
+	f.byTopic[key] = &forkSearch{ends: map[uint32]uint64{}, waiting: map[*engine.Partition][]func(error){}}
 	f.offsets += entry + int(t.Partitions())
 	return f.byTopic[key]
 }
 
-// await calls done on a worker when the search has ended. It begins one unless one is running.
-func (s *forkSearch) await(b *Broker, t *engine.Topic, at Fork, done func(error)) {
+func (s *forkSearch) end(p *engine.Partition) (offset uint64, found bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.waiting = append(s.waiting, done); len(s.waiting) > 1 {
+	offset, found = s.ends[p.Stream().Partition]
+	return offset, found
+}
+
+// await calls done on a worker when the search for p has ended. It begins one unless one is running. That takes all
+// partitions along, unless the topic has evicted: another's search may then need the tier store.
+func (s *forkSearch) await(b *Broker, t *engine.Topic, p *engine.Partition, at Fork, done func(error)) {
+	job, partitions := p, []*engine.Partition{p}
+	if !b.Engine().Manifest(t.ID()).HasEvicted() {
+		job, partitions = nil, Partitions(t)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.waiting[job] = append(s.waiting[job], done); len(s.waiting[job]) > 1 {
 		return
 	}
 	b.readers.AddAnyway(func(w *eval.Worker) {
-		err := s.run(b, w.Reader(), t, at)
+		err := s.run(b, w.Reader(), partitions, at)
 		s.mu.Lock()
-		waiting := s.waiting
-		s.waiting = nil
+		waiting := s.waiting[job]
+		delete(s.waiting, job)
 		s.mu.Unlock()
 		for _, done := range waiting {
 			done(err)
@@ -206,19 +214,19 @@ func (s *forkSearch) await(b *Broker, t *engine.Topic, at Fork, done func(error)
 	})
 }
 
-func (s *forkSearch) run(b *Broker, r Reader, t *engine.Topic, at Fork) error {
-	if s.ends.Load() != nil {
-		return nil
-	}
-	var ends []uint64
-	for _, p := range Partitions(t) {
+func (s *forkSearch) run(b *Broker, r Reader, partitions []*engine.Partition, at Fork) error {
+	for _, p := range partitions {
+		if _, found := s.end(p); found {
+			continue
+		}
 		end, err := b.SearchFork(r, p, at)
 		if err != nil {
 			return err
 		}
-		ends = append(ends, end)
+		s.mu.Lock()
+		s.ends[p.Stream().Partition] = end
+		s.mu.Unlock()
 	}
-	s.ends.Store(&ends)
 	return nil
 }
 
@@ -287,8 +295,8 @@ func (s StoredRange) OffsetForTime(ms uint64) (offset uint64, err error) {
 	return s.Earliest + uint64(n), err
 }
 
-// skipEvictedBefore returns the local floor if its message was stored before a time, and else Earliest. So an answer
-// among the local messages needs no tier store.
+// skipEvictedBefore returns the local floor if the log shows that all below it were stored before a time, and else
+// Earliest. So an answer among the local messages needs no tier store.
 func (s StoredRange) skipEvictedBefore(ms uint64) uint64 {
 	if s.Broker == nil || !s.Broker.IsEvicted(s.Stream, s.Earliest, s.Next) {
 		return s.Earliest
@@ -296,6 +304,9 @@ func (s StoredRange) skipEvictedBefore(ms uint64) uint64 {
 	local := s.Broker.Engine().LocalFloor(s.Stream)
 	if found, frameMs, err := s.FirstMessageFrom(local); err == nil && found < s.Next && frameMs < ms {
 		return local
+	}
+	if last, _ := findEvicted(s.Broker.Engine(), s.Reader, s.Stream, local-1); last != nil && last.StoredMs < ms {
+		return min(local, s.Next)
 	}
 	return s.Earliest
 }

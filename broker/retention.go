@@ -224,7 +224,7 @@ func (c *Call) markAt(p *engine.Partition, offset uint64) (engine.Mark, error) {
 		return at, err
 	}
 	err = c.Offload(func(r Reader) error {
-		if mark := c.broker.tierMarkBelow(r, p.Stream(), offset); mark.Offset > from.Offset {
+		if _, mark := findEvicted(c.broker.Engine(), r, p.Stream(), offset); mark.Offset > from.Offset {
 			from, at.Bytes = mark, min(max(mark.Bytes, from.Bytes), end.Bytes) // A repair may have changed the sizes.
 		}
 		if from.Offset == offset {

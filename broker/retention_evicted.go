@@ -6,15 +6,15 @@ import (
 	"ayder/internal/record"
 )
 
-// tierMarkBelow returns the highest place at or below an offset that the topic's manifest knows, or the zero Mark. It
-// reads only the log.
-func (b *Broker) tierMarkBelow(r Reader, s record.Stream, offset uint64) (found engine.Mark) {
-	m, n := b.Engine().Manifest(s.Topic), int(s.Partition)
+// findEvicted returns the file that has an evicted offset, or nil if its entry cannot be read. It also returns the
+// highest place at or below the offset that the topic's manifest knows, or the zero Mark. It reads only the log.
+func findEvicted(e *engine.Engine, r Reader, s record.Stream, offset uint64) (in *engine.TierFile, below engine.Mark) {
+	m, n := e.Manifest(s.Topic), int(s.Partition)
 	switch {
 	case m == nil || n >= len(m.Local):
-		return found
+		return nil, below
 	case offset >= m.Local[n].Offset:
-		return m.Local[n]
+		return nil, m.Local[n]
 	}
 	for low, high := m.First, m.Evicted; low < high; {
 		middle := low + (high-low)/2
@@ -24,12 +24,14 @@ func (b *Broker) tierMarkBelow(r Reader, s record.Stream, offset uint64) (found 
 		case n >= len(f.Parts): // The partition is younger than the file.
 			low = f.Number + 1
 		case f.Parts[n].End.Offset <= offset:
-			found, low = f.Parts[n].End.Mark, f.Number+1
+			below, low = f.Parts[n].End.Mark, f.Number+1
+		case f.Parts[n].First <= offset:
+			in, high = f, middle
 		default:
 			high = middle
 		}
 	}
-	return found
+	return in, below
 }
 
 // firstTierFile returns the first entry of a manifest in [first, end), or nil if none can be read.

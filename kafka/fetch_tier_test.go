@@ -21,14 +21,20 @@ type tiered struct {
 	store *servertest.FaultyStore
 }
 
-func runTiered(t *testing.T) (tiered, peer) {
-	o := servertest.Options{Args: []string{"--tier-to", servertest.TierDir}}
+// startTiered has no topics yet. A fileBytes of 0 is the default.
+func startTiered(t *testing.T, fileBytes int, args ...string) (tiered, peer) {
+	o := servertest.Options{Args: append(args, "--tier-to", servertest.TierDir)}
 	addr := listen(t, &o.Args, "--kafka-listen")
 	s := tiered{server: server{servertest.New(t, o), addr}}
 	s.store = s.UseFaultyTierStore()
-	s.SetTierFileBytes(16 << 10)
+	s.SetTierFileBytes(fileBytes)
 	s.Start()
-	p := dial(t, addr)
+	return s, dial(t, addr)
+}
+
+func runTiered(t *testing.T) (tiered, peer) {
+	s, p := startTiered(t, 16<<10)
+	addr := s.kafka
 	produce := func(partitions, from, to int) {
 		for ; from < to; from += 50 {
 			var records []record.Record
@@ -161,4 +167,23 @@ func TestAFailingStoreFailsOnlyItsPartitions(t *testing.T) {
 			testkit.Eventually(t, "records", func() bool { return len(p.fetch("cold", 1, 0).RecordBatches) > 0 })
 		})
 	}
+}
+
+// After a restart a consumer reads on only once it knows where its epoch has ended.
+func TestAnEpochEndsAmongLocalRecordsWithoutTheStore(t *testing.T) {
+	t.Parallel()
+	s, p := startTiered(t, 0)
+	p.create("t", 2)
+	p.produceTo("t", 0, "a", "b")
+	p.produceTo("t", 1, "a")
+	s.Evict(t, "t")
+	first := dial(t, s.kafka).leaderEpoch()
+	p = s.restart(t)
+	p.produceTo("t", 1, "b") // In this partition the first epoch ends among evicted records.
+	s.Evict(t, "t")
+	s.store.Fail()
+	p = s.restart(t)
+	p.produceTo("t", 0, "c")
+	p.wantEpochEnd("an epoch that has ended at the local floor", first, first, 2)
+	want(t, "requests for readers", s.TierReader().Stats().Requests, 0)
 }
