@@ -65,6 +65,7 @@ type fetch struct {
 	// What was read.
 	out               []byte
 	full              bool // there is more than was taken
+	uncached          bool // it has stopped at records that are not at hand from the tier store
 	messages, payload int
 }
 
@@ -312,9 +313,10 @@ func (f *fetch) read() {
 	}
 }
 
-// needsMore reports whether what was collected within limit must be collected again within a larger one.
+// needsMore reports whether what was collected within limit must be collected again: within a larger one, or because
+// the tier store's cache has dropped the only records since fetchEvicted.
 func (f *fetch) needsMore(limit int) bool {
-	return f.first > limit || (f.estimated && f.skippedPartition)
+	return f.first > limit || (f.estimated && f.skippedPartition) || (f.uncached && f.messages == 0)
 }
 
 // tooEarly reports that no record was collected, and that there is time to wait for one. A batch without records is no
@@ -463,7 +465,7 @@ func (f *fetch) collect(reader broker.Reader, out []byte, limit int, block bool)
 	w := recordbatch.Writer{Out: out}
 	left := 0
 	later := 0
-	f.full = false
+	f.full, f.uncached = false, false
 	f.messages = 0
 	f.payload = 0
 	f.first = 0
@@ -521,7 +523,7 @@ func (f *fetch) collectFrom(
 	epochs := epochsOfRecords(f.conn.loop.server.broker.NumberedEpochs(), r.partition)
 	reader = f.keepCompressed(reader, r)
 	if block && f.isEvicted(r) {
-		reader = f.conn.loop.server.broker.WaitingOnlyIf(reader, func() bool { return f.messages == 0 })
+		reader = f.conn.loop.server.broker.WaitingOnlyIf(reader, func() bool { return false })
 	}
 	whole := f.takesWholeSections()
 	_, err = reader.Read(r.partition.Stream(), next, r.stats.Next, block, func(sec record.Section) bool {
@@ -566,6 +568,7 @@ func (f *fetch) collectFrom(
 		return !full
 	})
 	if errors.Is(err, broker.ErrFetching) {
+		f.uncached = true
 		return next, true, nil
 	}
 	return next, full, err

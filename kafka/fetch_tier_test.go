@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ayder/broker"
 	"ayder/internal/record"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
@@ -186,4 +187,54 @@ func TestAnEpochEndsAmongLocalRecordsWithoutTheStore(t *testing.T) {
 	p.produceTo("t", 0, "c")
 	p.wantEpochEnd("an epoch that has ended at the local floor", first, first, 2)
 	want(t, "requests for readers", s.TierReader().Stats().Requests, 0)
+}
+
+// A fetch that waited for the store on a worker would keep its turn from the fetches of local records.
+func TestAFetchDoesNotWaitForRecordsThatTheCacheHasJustDropped(t *testing.T) {
+	t.Parallel()
+	s, p := startTiered(t, 0, "--memory-limit=128MiB", "--loops=1") // which has one worker for such reads
+	p.create("t", 1)
+	p.produceTo("t", 0, "a")
+	s.Evict(t, "t")
+	p = dial(t, s.kafka)
+	want(t, "records", len(recordsOf(t, p.beginFetch("", "t", 0, 60_000)().RecordBatches)), 1)
+
+	c, cancel := s.Broker().OwnCall()
+	defer cancel()
+	busy := make(chan struct{})
+	go c.Offload(func(broker.Reader) error {
+		busy <- struct{}{}
+		<-busy
+		return nil
+	})
+	<-busy
+	looked := s.metric(t, "fetch_partitions_total")
+	answer := p.beginFetch("", "t", 0, 60_000)
+	testkit.Eventually(t, "the fetch has begun", func() bool { return s.metric(t, "fetch_partitions_total") > looked })
+	s.TierReader().Close() // empties the cache
+	close(busy)
+	want(t, "the error", answer().ErrorCode, kafkaStorageError)
+	want(t, "reads that have waited", s.TierReader().Stats().Misses, 0)
+}
+
+func TestEvictedBatchesKeepTheirEpochsAndDuplicates(t *testing.T) {
+	t.Parallel()
+	s, p := startTiered(t, 0, "--kafka-compressed-fetch")
+	p.create("t", 1)
+	produce := func(first int) {
+		want(t, "offset", p.produce("t", from(7, first, zstdEvents(first, 20))).BaseOffset, int64(first))
+	}
+	produce(0)
+	first := p.leaderEpoch()
+	p = s.restart(t)
+	produce(20)
+	second := p.leaderEpoch()
+	s.Evict(t, "t")
+	p = s.restart(t)
+	produce(20) // a duplicate
+	produce(40)
+	want(t, "only the local batch is compressed", p.compressedFrom(0, 12, 1<<20) <= 20, true)
+	want(t, "the epochs", batchesOf(t, p.fetch("t", 0, 0).RecordBatches),
+		fmt.Sprint([]int32{0, first, 20, second, 40, p.leaderEpoch()}))
+	p.wantEpochEnd("an evicted epoch", first, first, 20)
 }
