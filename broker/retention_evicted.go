@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"ayder/broker/eval"
 	"ayder/engine"
 	"ayder/internal/record"
 )
@@ -16,38 +15,12 @@ func findEvicted(e *engine.Engine, r Reader, s record.Stream, offset uint64) (in
 	case offset >= m.Local[n].Offset:
 		return nil, m.Local[n]
 	}
-	for low, high := m.First, m.Evicted; low < high; {
-		middle := low + (high-low)/2
-		switch f := firstTierFile(r, s.Topic, middle, high); {
-		case f == nil:
-			high = middle
-		case n >= len(f.Parts): // The partition is younger than the file.
-			low = f.Number + 1
-		case f.Parts[n].End.Offset <= offset:
-			below, low = f.Parts[n].End.Mark, f.Number+1
-		case f.Parts[n].First <= offset:
-			in, high = f, middle
-		default:
-			high = middle
-		}
-	}
-	return in, below
-}
-
-// firstTierFile returns the first entry of a manifest in [first, end), or nil if none can be read.
-func firstTierFile(r Reader, topic uint32, first, end uint64) (f *engine.TierFile) {
-	_, _ = r.Read(engine.ManifestStream(topic), first, end, true, func(sec record.Section) bool {
-		if eval.IsGap(&sec) {
-			return true
-		}
-		it := sec.Records()
-		it.Skip(int(max(first, sec.Base) - sec.Base))
-		if m, ok := it.Next(); ok && sec.Base < end {
-			if entry, err := engine.ReadTierFile(&m); err == nil {
-				f = entry
-			}
-		}
-		return false
+	// An entry that cannot be read must not stop a deletion, and a lower mark only leaves more to be counted.
+	before, in, _ := ManifestSearch{Manifest: m, Log: r, Engine: e}.First(func(f *engine.TierFile) bool {
+		return f.Part(n).End.Offset > offset
 	})
-	return f
+	if in.Part(n).First > offset {
+		in = nil
+	}
+	return in, before.Part(n).End.Mark
 }

@@ -56,6 +56,14 @@ type TierFile struct {
 	Parts           []TierPart // one for every partition, so that a binary search finds an offset or a time
 }
 
+// Part is empty if f is nil, or older than the partition.
+func (f *TierFile) Part(partition int) TierPart {
+	if f == nil || partition >= len(f.Parts) {
+		return TierPart{}
+	}
+	return f.Parts[partition]
+}
+
 // TierPart is what a file has of a partition: nothing if First is End.Offset.
 type TierPart struct {
 	First    uint64

@@ -47,29 +47,19 @@ func (es entries) firstIn(first, next uint64) (found *engine.TierFile, err error
 	return found, err
 }
 
-// search returns the first entry that is reached, or nil. All entries after one that is reached must be so too, which
-// holds for a comparison with a part's First or End.
+// search returns the first entry that is reached, or nil. See broker.ManifestSearch.
 func (es entries) search(reached func(*engine.TierFile) bool) (found *engine.TierFile, _ error) {
-	for low, high := es.manifest.First, es.manifest.Next; low < high; {
-		middle := low + (high-low)/2
-		switch f, err := es.firstIn(middle, high); {
-		case err != nil:
-			return nil, err
-		case f == nil:
-			high = middle
-		case reached(f):
-			found, high = f, middle
-		default:
-			low = f.Number + 1
-		}
-	}
-	return found, nil
+	err := es.call.Offload(func(r broker.Reader) (err error) {
+		_, found, err = broker.ManifestSearch{Manifest: es.manifest, Log: r, Engine: es.call.Engine}.First(reached)
+		return err
+	})
+	return found, err
 }
 
 // find returns the entry of the file that an offset of a partition was put into, or nil. There is none for an offset
 // that was skipped, or whose entry is lost.
 func (es entries) find(partition int, offset uint64) (*engine.TierFile, error) {
-	f, err := es.search(func(f *engine.TierFile) bool { return at(f.Parts, partition).End.Offset > offset })
+	f, err := es.search(func(f *engine.TierFile) bool { return f.Part(partition).End.Offset > offset })
 	if f == nil || f.Parts[partition].First > offset {
 		return nil, err
 	}
