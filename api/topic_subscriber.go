@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"ayder/api/page"
 	"ayder/broker"
@@ -107,6 +108,17 @@ func (sub *topicSubscriber) markDue(n uint32) {
 	}
 }
 
+// markDueAgain lets a partition keep its turn while it is at evicted messages that are fetched. If more than
+// streamPartsMax took turns with a chunk each, the cache would have to hold a row group of them all.
+func (sub *topicSubscriber) markDueAgain(b *broker.Broker, p *page.Part) {
+	n := p.Stream.Partition
+	if b.IsEvicted(p.Stream, p.Next, p.End) && b.FetchedEnd(p.Stream, p.Next, p.Next+1) > p.Next {
+		sub.due = slices.DeleteFunc(sub.due, func(due uint32) bool { return due == n })
+		sub.isDue[n], sub.due = true, slices.Insert(sub.due, 0, n)
+	}
+	sub.markDue(n)
+}
+
 // findDue reports whether a partition is due. A stream that watches keys first passes the messages of other keys, in
 // all partitions, since each id names them all.
 func (sub *topicSubscriber) findDue(l *loop, t *engine.Topic) bool {
@@ -182,7 +194,7 @@ func (sub *topicSubscriber) send(l *loop, mp *topicRead, err error, write func([
 			gaps = l.server.broker.AppendSkipped(gaps, p.Stream, p.Found, 0, p.End)
 		}
 		sub.cursor.Offsets[p.Stream.Partition] = p.Next
-		sub.markDue(p.Stream.Partition)
+		sub.markDueAgain(l.server.broker, &p)
 		if p.Found < p.End {
 			sub.endSearch()
 		}

@@ -2,18 +2,8 @@ package broker
 
 import (
 	"errors"
-	"time"
 
 	"ayder/internal/record"
-)
-
-const (
-	// replayBytes is how much of the tier's cache one page of several partitions may need on a large machine: half.
-	replayBytes = 256 << 20
-	// A read of an evicted message brings a row group into that cache. Their limit is within these, by the budget.
-	rowGroupBytesMin, rowGroupBytesMax = 256 << 10, 4 << 20
-	// replayTurn is how long HeldBack lets the same partitions go first.
-	replayTurn = 2 * time.Second
 )
 
 // ErrFetching ends a read that would have to wait for the tier store, and may not. See WaitingOnlyIf.
@@ -63,37 +53,4 @@ func (r impatientReader) Read(
 		err = ErrFetching
 	}
 	return next, err
-}
-
-// HeldBack tells which of a page's n partitions should sit it out. The row groups of many evicted partitions do not fit
-// into the cache together, so each would be downloaded again for every page. Such partitions take turns by the clock,
-// which needs no state. At least one goes on.
-func (b *Broker) HeldBack(n int, unread func(i int) (s record.Stream, first, end uint64)) []bool {
-	var evicted []int
-	for i := range n {
-		if b.IsEvicted(unread(i)) {
-			evicted = append(evicted, i)
-		}
-	}
-	const goldenRatio = 0x9e3779b9 // spreads the turns evenly, whatever their size
-	turn := uint32(b.clock.now() / uint64(replayTurn.Milliseconds()))
-	start := int(uint64(turn*goldenRatio) * uint64(len(evicted)) >> 32)
-	held, left := make([]bool, n), b.options.Memory.Share(replayBytes)
-	for k := range evicted {
-		i := evicted[(start+k)%len(evicted)]
-		s, _, _ := unread(i)
-		left -= 2 * b.rowGroupBytes(s) // One is read ahead.
-		held[i] = k > 0 && left < 0
-	}
-	return held
-}
-
-// rowGroupBytes is the size of a partition's row groups: what it has in an average file, up to their limit.
-func (b *Broker) rowGroupBytes(s record.Stream) int {
-	m := b.options.Engine.Manifest(s.Topic)
-	if m == nil || int(s.Partition) >= len(m.Local) {
-		return 0
-	}
-	most := max(b.options.Memory.Share(rowGroupBytesMax), rowGroupBytesMin)
-	return int(min(m.Local[s.Partition].Bytes/max(m.Evicted, 1), uint64(most)))
 }

@@ -302,8 +302,6 @@ paths:
         It merges up to 64 partitions by time; if more have unread messages, they take turns.
         A cursor takes a few bytes per partition, so with hundreds of partitions and small messages, pages are
         much cheaper than events.
-
-        If too many partitions are at evicted messages to hold a part of each in memory, they take turns, and are not merged by time.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'

@@ -27,8 +27,7 @@ func (f *fetch) isEvicted(r *read) bool {
 
 // fetchEvicted postpones the reads that would wait for the store, and reports whether any is left out.
 func (f *fetch) fetchEvicted() (leftOut bool) {
-	var held []bool // nil unless a partition is evicted
-	local, failing := false, false
+	local, evicted, failing := false, false, false
 	f.storeAnswered = false
 	for i := range f.reads {
 		r := &f.reads[i]
@@ -38,12 +37,8 @@ func (f *fetch) fetchEvicted() (leftOut bool) {
 		case !f.isEvicted(r):
 			local = true
 		default:
-			if held == nil {
-				held = f.heldBack()
-			}
-			if r.postponed = held[i]; !r.postponed {
-				f.conn.fetchFromStore(r)
-			}
+			evicted = true
+			f.conn.fetchFromStore(r)
 		}
 		failing = failing || (r.err != nil && isStoreError(r.err))
 		leftOut = leftOut || failing || r.postponed
@@ -52,19 +47,10 @@ func (f *fetch) fetchEvicted() (leftOut bool) {
 	switch {
 	case failing && !local:
 		f.minBytes, f.until = max(f.minBytes, 1), until
-	case held != nil && !local:
+	case evicted && !local:
 		f.minBytes, f.until = max(f.minBytes, 1), max(f.until, until)
 	}
 	return leftOut
-}
-
-func (f *fetch) heldBack() []bool {
-	return f.conn.loop.server.broker.HeldBack(len(f.reads), func(i int) (s record.Stream, first, end uint64) {
-		if r := &f.reads[i]; r.err == nil {
-			return r.partition.Stream(), r.offset, r.stats.Next
-		}
-		return s, 0, 0
-	})
 }
 
 // fetchFromStore postpones or fails r unless its records are at hand. The connection's fetch is woken when they have

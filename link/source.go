@@ -153,7 +153,6 @@ type scan struct {
 
 	// For a topic that has evicted messages (source_evicted.go).
 	known     *knownSums
-	heldBack  []bool        // by partition
 	impatient broker.Reader // for messages; a search for a fork waits
 	checking  bool          // the message before a position has yet to be read
 	leftOut   bool          // the page lacks messages that are not fetched
@@ -258,9 +257,6 @@ func (s *scan) read(r broker.Reader, part *Part) error {
 	offset := at.Next
 	going := true
 	end := held.Next
-	if s.heldBack != nil && s.heldBack[part.Partition] {
-		end, s.leftOut = offset, true
-	}
 	if s.checking = at.Sum != 0 && offset > held.Earliest && !s.isKnown(p.Stream(), *at); s.checking {
 		offset--
 	}

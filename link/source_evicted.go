@@ -40,11 +40,6 @@ func (k *knownSums) move(s record.Stream, from uint64, to Position) {
 	k.sums[place{s, to.Next}] = to.Sum
 }
 
-func (s *scan) unread(n int) (_ record.Stream, first, end uint64) {
-	held := s.page.Ranges[n]
-	return s.topic.Partition(uint32(n)).Stream(), max(s.at[n].Next, held.Earliest), held.Next
-}
-
 func (s *scan) isTiered() bool { return s.call.Engine.Manifest(s.topic.ID()) != nil }
 
 // isKnown reports that the message before a position is evicted, and need not be fetched to be checked.
@@ -56,7 +51,6 @@ func (s *scan) isKnown(stream record.Stream, at Position) bool {
 // empty, or to check a position, which no page may leave out.
 func (s *scan) fillWithEvicted(r broker.Reader) error {
 	b, waits := s.call.Broker(), false
-	s.heldBack = b.HeldBack(len(s.at), s.unread)
 	s.impatient = b.WaitingOnlyIf(r, func() bool { return s.checking || (waits && s.page.Bytes == 0) })
 	s.leftOut = false
 	err := s.readPartitions(r)

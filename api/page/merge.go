@@ -19,8 +19,7 @@ import (
 // It reads twice: first times and sizes, to choose the messages, then the chosen messages. So it needs memory for one
 // page, not for one message per partition.
 //
-// It waits for the tier store to learn a partition's first time, but later ends the page instead. Evicted partitions
-// that do not fit into the cache together are not all merged: they take turns (Broker.HeldBack).
+// It waits for the tier store to learn a partition's first time, but later ends the page instead.
 type Merge struct {
 	Page  Page // the style, the limits and the result; its offsets are not used
 	Parts []Part
@@ -42,7 +41,6 @@ type Part struct {
 	entries []entry // of its messages from Next on
 	scanned uint64  // the offset after them
 	chosen  int     // how many of them are for the page
-	held    bool    // it sits this page out
 }
 
 // entry stands for a message.
@@ -72,7 +70,7 @@ func (m *Merge) Read(buffers *budget.Buffers, r broker.Reader, block bool) (err 
 		}
 		p.entries = nil
 		p.Found, p.scanned = p.Next, p.Next
-		p.chosen, p.held = 0, false
+		p.chosen = 0
 	}
 	m.chose = false
 	scanner := r
@@ -94,22 +92,16 @@ func (m *Merge) Read(buffers *budget.Buffers, r broker.Reader, block bool) (err 
 	return err
 }
 
-// prepareEvicted decides which evicted parts the page reads, begins to fetch them side by side, and returns the reader
-// for choose.
+// prepareEvicted begins to fetch the evicted parts side by side, and returns the reader for choose.
 func (m *Merge) prepareEvicted(b *broker.Broker, r broker.Reader) broker.Reader {
-	if !slices.ContainsFunc(m.Parts, func(p Part) bool { return b.IsEvicted(p.Stream, p.Next, p.End) }) {
-		return r
-	}
-	held := b.HeldBack(len(m.Parts), func(i int) (record.Stream, uint64, uint64) {
-		return m.Parts[i].Stream, m.Parts[i].Next, m.Parts[i].End
-	})
-	for i := range m.Parts {
-		p := &m.Parts[i]
-		if p.held = held[i]; !p.held && p.Next < p.End {
+	scanner := r
+	for _, p := range m.Parts {
+		if b.IsEvicted(p.Stream, p.Next, p.End) {
 			_, _ = b.Prefetch(p.Stream, p.Next, nil) // The scan gets the error.
+			scanner = b.WaitingOnlyIf(r, func() bool { return !m.chose })
 		}
 	}
-	return b.WaitingOnlyIf(r, func() bool { return !m.chose })
+	return scanner
 }
 
 func (m *Merge) unread() (messages uint64) {
@@ -134,7 +126,7 @@ func (m *Merge) advance() {
 func (m *Merge) choose(r broker.Reader, block bool) (order []*Part, text int, err error) {
 	var queue []*Part // those that have more, the oldest last
 	enqueue := func(p *Part) {
-		if p.chosen == len(p.entries) && !p.held {
+		if p.chosen == len(p.entries) {
 			err = m.scan(p, r, block)
 		}
 		if p.chosen < len(p.entries) {

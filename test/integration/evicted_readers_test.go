@@ -610,32 +610,53 @@ func TestClientsOutlastTheStore(t *testing.T) {
 	})
 }
 
-// The row groups of these partitions are too many for the cache of a small machine, so a page merges only some.
-func TestManyEvictedPartitionsTakeTurns(t *testing.T) {
+// A small machine's cache has room for some 60 row groups. More are merged all the same, and are
+// not downloaded again for every page.
+func TestManyEvictedPartitionsAreMergedByTime(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	const partitions, each = 24, 30
-	s := servertest.Start(t, servertest.Options{Args: append([]string{"--memory-limit=128MiB"}, tierArgs...)})
-	w := &twins{Server: s, t: t}
-	w.do("POST", "/broker/topics", `{"name":"t","partitions":%d}`, partitions)
-	var want []string
-	for n := range partitions * each {
-		want = append(want, fmt.Sprintf("msg-%03d", n))
-		w.do("POST", fmt.Sprint("/broker/topics/t/produce?partition=", n%partitions), "%s %10000s", want[n], "")
-	}
-	s.Evict(t, "t")
-	for name, read := range map[string]func(*twinReader) error{
-		"pages":   func(r *twinReader) error { return r.topicPages(len(want), "", "") },
-		"export":  twinStream(0, "/broker/consume/T/g?until=end", ""),
-		"pattern": twinStream(0, "/broker/consume?pattern=T*&until=end", ""),
-	} {
-		r := w.reader("t")
-		err := read(r)
-		if name != "pattern" && slices.IsSorted(r.got) {
-			t.Errorf("%s: all partitions were merged at once", name)
+	const each, valueBytes = 120, 2000
+	const downloadsMost = 8 // Once for each page would be 60 times.
+	for _, partitions := range []int{40, 100} {
+		s := servertest.Start(t, servertest.Options{Args: append([]string{"--memory-limit=128MiB"}, tierArgs...)})
+		w := &twins{Server: s, t: t, startMs: s.Now().UnixMilli()}
+		w.do("POST", "/broker/topics", `{"name":"t","partitions":%d}`, partitions)
+		want, random := make([]string, partitions*each), testkit.Random(t)
+		for p := range partitions {
+			var lines strings.Builder
+			for n := p; n < len(want); n += partitions {
+				want[n] = fmt.Sprintf("msg-%05d", n)
+				fmt.Fprintf(&lines, `{"ts_ms":%d,"value":"%s `, w.startMs+int64(n), want[n])
+				for range valueBytes / 16 {
+					fmt.Fprintf(&lines, "%016x", random.Uint64())
+				}
+				lines.WriteString("\"}\n")
+			}
+			w.do("POST", fmt.Sprint("/broker/topics/t/produce-ndjson?envelope=1&partition=", p), "%s", lines.String())
 		}
-		if err != nil || !slices.Equal(byPartition(r.got, partitions), byPartition(want, partitions)) {
-			t.Errorf("%s: %v, %v", name, r.got, err)
+		s.Evict(t, "t")
+		stored := s.Broker().Engine().Manifest(s.Broker().Engine().Topic([]byte("t")).ID()).Bytes
+		for name, read := range map[string]func(*twinReader) error{
+			"pages": func(r *twinReader) error {
+				return r.pages(len(want), "", func(p twinPage) string {
+					return "/broker/consume/T/g?limit=200&" + strings.TrimSuffix("cursor="+p.Cursor, "cursor=")
+				})
+			},
+			"export":  twinStream(0, "/broker/consume/T/g?until=end", ""),
+			"pattern": twinStream(0, "/broker/consume?pattern=T*&until=end", ""),
+		} {
+			w.restart()
+			r, inOrder := w.reader("t"), slices.Clone(want)
+			err := read(r)
+			if name == "pattern" || (name == "export" && partitions > 64) { // These take turns without tiering too.
+				byPartition(r.got, partitions)
+				byPartition(inOrder, partitions)
+			}
+			downloads := float64(s.TierReader().Stats().Bytes) / float64(stored)
+			if same := slices.Equal(r.got, inOrder); err != nil || !same || downloads > downloadsMost {
+				t.Errorf("%s of %d partitions: %v; the right messages: %v; downloaded %.1f times",
+					name, partitions, err, same, downloads)
+			}
 		}
 	}
 }

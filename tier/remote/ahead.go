@@ -34,6 +34,7 @@ func (r *Reader) enter(g *group, offset uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	g.wanted, g.run = true, nil
+	g.entered = offset
 	from, to := position{g.partition, offset}, position{g.partition, g.next}
 	u := r.runs[from]
 	if u != nil {

@@ -59,7 +59,7 @@ type cache struct {
 	sweeper *time.Timer // nil while there is nothing to sweep
 }
 
-// group is a row group.
+// group is a row group, or a piece of one (pieces.go).
 type group struct {
 	partition
 	first, next uint64
@@ -70,6 +70,8 @@ type group struct {
 	loaded   chan struct{}    // closed when sections or err is set
 	sections []record.Section // immutable
 	err      error
+
+	entered uint64 // the offset at which the last read began in it
 
 	pins    int  // reads that visit it or wait for it
 	wanted  bool // a read has asked for it
@@ -117,7 +119,8 @@ func (c *cache) find(at position) *group {
 	return nil
 }
 
-// add enters a row group that has its room. Those that it overlaps are from another encoding of its file.
+// add enters a row group that has its room. It replaces those that it overlaps: a piece, the whole of a piece, or
+// another encoding.
 func (r *Reader) add(g *group) {
 	at := position{g.partition, g.first}
 	for later := r.from(at); len(later) > 0 && later[0].first < g.next; later = r.from(at) {
@@ -126,7 +129,6 @@ func (r *Reader) add(g *group) {
 	all := r.groups[g.partition]
 	r.groups[g.partition] = slices.Insert(all, len(all)-len(r.from(at)), g)
 	r.charge(g.bytes)
-	g.pins++ // for its load
 	r.sweepLater()
 }
 
@@ -191,11 +193,13 @@ func (r *Reader) release(g *group, to *list.List) {
 	}
 }
 
-// evict drops row groups of a list that have been unused for so long, until there is room. One that is larger than the
-// cache fits an empty one.
+// fits reports whether there is room. A row group that is larger than the cache fits an empty one.
+func (c *cache) fits(bytes int) bool { return c.used == 0 || c.used+bytes <= c.limit }
+
+// evict drops row groups of a list that have been unused for so long, until there is room.
 func (r *Reader) evict(from *list.List, unused time.Duration, bytes int) (fits bool) {
 	for e := from.Front(); ; {
-		if r.used == 0 || r.used+bytes <= r.limit {
+		if r.fits(bytes) {
 			return true
 		}
 		if e == nil {
@@ -213,20 +217,26 @@ func (r *Reader) evict(from *list.List, unused time.Duration, bytes int) (fits b
 }
 
 // roomAhead makes room for a guess, at no reader's cost.
-func (r *Reader) roomAhead(bytes int) bool { return r.roomWaiters == 0 && r.evict(&r.spent, 0, bytes) }
-
-// room makes room for a miss that has been first in line for some time.
-func (r *Reader) room(m *miss, bytes int, waited time.Duration) bool {
-	if r.evict(&r.spent, 0, bytes) || r.evict(&r.open, keptFromPrefetch, bytes) {
-		return true
-	}
-	if waited >= turnMax {
-		return r.evict(&r.ahead, 0, bytes) || r.evict(&r.open, 0, bytes)
-	}
-	return !m.prefetch && (r.evict(&r.ahead, 0, bytes) || r.evict(&r.open, keptFromRead, bytes))
+func (r *Reader) roomAhead(bytes int) bool {
+	return r.roomWaiters == 0 && (r.evict(&r.spent, 0, bytes) || r.evict(&r.open, runIdleMax, bytes))
 }
 
-// awaitRoom calls try under mu, in its turn, until it reports that it needs no more room.
+// room makes room for a miss that has been first in line for some time. It may unlock mu meanwhile.
+func (r *Reader) room(m *miss, bytes int, waited time.Duration) bool {
+	switch {
+	case r.evict(&r.spent, 0, bytes) || r.shrink(keptFromPrefetch, bytes, 0):
+		return true
+	case waited >= turnMax:
+		return r.evict(&r.ahead, 0, bytes) || r.shrink(0, bytes, 0) || r.evict(&r.open, 0, bytes)
+	case m.prefetch:
+		return r.evict(&r.open, keptFromPrefetch, bytes)
+	}
+	// The open row groups may be this reader's own. Then its next misses would each wait as long, so it makes room for
+	// them too.
+	return r.evict(&r.ahead, 0, bytes) || r.shrink(keptFromRead, bytes, r.limit/spareShare)
+}
+
+// awaitRoom calls try with mu locked, in its turn, until it reports that it needs no more room.
 func (r *Reader) awaitRoom(ctx context.Context, m *miss, try func(waited time.Duration) bool) error {
 	line := r.lines[0]
 	if m.prefetch {
@@ -315,7 +325,7 @@ func (r *Reader) sweep(now time.Time) {
 			switch idle := now.Sub(g.lastUse()); {
 			case idle >= idleMax || r.isDeleted(g.stream, g.first):
 				r.drop(g)
-			case idle >= runIdleMax && l != &r.spent:
+			case idle >= runIdleMax && l == &r.ahead:
 				g.moveTo(&r.spent)
 			}
 		}

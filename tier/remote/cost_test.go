@@ -137,3 +137,43 @@ func TestManyReadersStayWithinTheBudgetAndAnIdleServerGivesItBack(t *testing.T) 
 		})
 	}
 }
+
+// Each page takes a few messages of every partition, and reads twice, as a merge by time does. Without pieces, over
+// 60 partitions would be downloaded again for each of the 250 pages.
+func TestAMergeDownloadsARowGroupOnceForEachPiece(t *testing.T) {
+	testkit.Slow(t)
+	const each, perPage = 500, 2 // two row groups
+	for partitions, most := range map[int]float64{24: 1.1, 64: 4, 128: 8} {
+		h := newHistory(t, partitions, 1000, 256<<10)
+		for file := range partitions / 8 {
+			h.evict(func(p int) int {
+				if p/8 != file {
+					return 0
+				}
+				return each
+			})
+		}
+		h.on(small, func(t *testing.T, n *node) {
+			for offset := uint64(0); offset < each; offset += perPage {
+				for _, limit := range []int{perPage + 1, perPage} {
+					for p := range partitions {
+						got, err := n.page(p, offset, each, limit, 0)
+						if err != nil || len(got) < perPage || got[0] != offset {
+							t.Fatalf("partition %d from %d: %v, %v", p, offset, got, err)
+						}
+					}
+				}
+				time.Sleep(pageTime)
+			}
+			fetched := float64(n.Stats().Bytes) / float64(h.valueBytes*each*partitions)
+			t.Logf("%d partitions: %.1f of the bytes, %d KiB", partitions, fetched, n.peakBytes.Load()>>10)
+			if fetched > most || n.peakBytes.Load() > cacheBytesMin {
+				t.Errorf("%d partitions: too much", partitions)
+			}
+			time.Sleep(idleMax + 2*sweepPeriod)
+			if n.MemoryBytes() != 0 {
+				t.Errorf("%d bytes are left", n.MemoryBytes())
+			}
+		})
+	}
+}

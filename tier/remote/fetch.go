@@ -130,7 +130,7 @@ func (r *Reader) fetchFrom(ctx context.Context, m *miss, p place) (g *group, ski
 	join := func() bool {
 		if g = r.find(m.position); g != nil {
 			g.pins++
-			g.wanted = true
+			g.wanted, g.entered = true, m.offset
 		}
 		return g != nil
 	}
@@ -139,7 +139,8 @@ func (r *Reader) fetchFrom(ctx context.Context, m *miss, p place) (g *group, ski
 	r.mu.Unlock()
 	if !joined {
 		err = r.awaitRoom(ctx, m, func(waited time.Duration) bool {
-			if r.find(m.position) == nil && r.room(m, roomFor(&f.footer.Groups[i]), waited) {
+			missing := func() bool { return r.find(m.position) == nil }
+			if missing() && r.room(m, roomFor(&f.footer.Groups[i]), waited) && missing() {
 				r.load(f, p, i, m.end, r.batchFor(m), nil)
 			}
 			return join()
@@ -239,6 +240,7 @@ func (r *Reader) load(f *file, p place, i int, end uint64, bytes int, ahead *run
 		if batch != nil && (!follows || r.find(position{p.partition, next}) != nil || !r.roomAhead(g.bytes)) {
 			break
 		}
+		g.pins++ // for its load
 		r.add(g)
 		batch, next = append(batch, g), g.next
 	}

@@ -89,8 +89,7 @@ func (r *Reader) visit(g *group, offset, end, sinceMs uint64, visit func(record.
 	if g.newestMs < sinceMs {
 		return true
 	}
-	first := sort.Search(len(g.sections), func(i int) bool { return g.sections[i].Base > offset }) - 1
-	for _, sec := range g.sections[first:] {
+	for _, sec := range g.sectionsFrom(offset) {
 		if sec.Base >= end {
 			break
 		}
@@ -99,6 +98,11 @@ func (r *Reader) visit(g *group, offset, end, sinceMs uint64, visit func(record.
 		}
 	}
 	return true
+}
+
+// sectionsFrom begins with the one that has an offset.
+func (g *group) sectionsFrom(offset uint64) []record.Section {
+	return g.sections[sort.Search(len(g.sections), func(i int) bool { return g.sections[i].Base > offset })-1:]
 }
 
 // FetchedEnd implements broker.Remote.

@@ -2,7 +2,8 @@
 //
 // A read (read.go) looks for its row group in the cache (cache.go). On a miss it finds the file's entry in the manifest
 // (entries.go), and fetches the footer and then the row group (fetch.go). Readers share both. For one that keeps going,
-// later row groups are fetched ahead (ahead.go). While the store is failing, misses fail at once (store.go).
+// later row groups are fetched ahead (ahead.go). If too many are being read, the cache keeps a piece of each
+// (pieces.go). While the store is failing, misses fail at once (store.go).
 //
 // The cache knows a row group by folder, partition and offsets. These name the same messages for as long as an engine
 // lives: a new topic gets a new folder, and a restore or a replaced log makes a new engine, with a new Reader.
