@@ -71,7 +71,7 @@ func (c *Call) PutManifest(
 				return cmd, err
 			}
 		}
-		cmd.concern = l.CommandConcern()
+		cmd.concern = ConcernMajority // a voter that lags may be waiting for the space that an eviction frees
 		cmd.batch, head, err = l.shard.Catalogue().PutManifest(l.tierOpener(aof.NoKeyDeletes), topic, old, next, file)
 		return cmd, err
 	})

@@ -6,9 +6,39 @@ import (
 	"time"
 
 	"ayder/backup/objstore"
+	"ayder/engine"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
+	"ayder/test/testkit/cluster"
 )
+
+// startCluster starts three nodes that share a bucket. The first one leads.
+func startCluster(t *testing.T, env ...string) (*servertest.Cluster, *node) {
+	t.Parallel()
+	b := newBucket()
+	args := []string{"--tier-to=" + servertest.TierDir, cluster.IgnorePriorities}
+	c := servertest.NewCluster(t, 3, servertest.Options{Args: args, Env: env})
+	s := c.Machine(c.Nodes[0])
+	s.SetTierStore(func() objstore.Store { return b })
+	c.Start(c.Nodes...)
+	c.Lead(c.Nodes[0])
+	n := &node{s, t, b, s.Connect(t)}
+	testkit.Eventually(t, "all nodes are known", func() bool { return n.call().RequireTiers() == nil })
+	return c, n
+}
+
+func TestEvictionWaitsForAMajorityWhateverTheWriteConcern(t *testing.T) {
+	c, n := startCluster(t, "AYDER_HA_WRITE_CONCERN=3")
+	n.create("t", 1)
+	n.produce("t", 0, 10)
+	n.limit("t", engine.TierSettings{LocalMs: uint64(time.Hour.Milliseconds())})
+	c.Stop(c.Nodes[2])
+	c.Pass(2 * time.Hour)
+	n.awaitLocalOffset(10)
+	if stats := n.Tiers().Stats(); stats.Failures > 0 {
+		t.Errorf("%+v:\n%s", stats, n.Log())
+	}
+}
 
 func TestOnlyAMajoritysStoreBecomesTheOnlyCopy(t *testing.T) {
 	t.Parallel()

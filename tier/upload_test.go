@@ -414,15 +414,9 @@ func TestMemoryIsCountedAndReleased(t *testing.T) {
 }
 
 func TestAFailoverGoesOnWithAPendingUpload(t *testing.T) {
-	t.Parallel()
-	b := newBucket()
-	c := servertest.NewCluster(t, 3, servertest.Options{Args: []string{"--tier-to=" + servertest.TierDir}})
-	c.Machine(c.Nodes[0]).SetTierStore(func() objstore.Store { return b })
-	c.Start(c.Nodes...)
+	c, n := startCluster(t)
+	b := n.bucket
 	on := func(s *servertest.Server) *node { return &node{s, t, b, s.Connect(t)} }
-	c.Lead(c.Nodes[0])
-	n := on(c.Machine(c.Nodes[0]))
-	testkit.Eventually(t, "all nodes are known", func() bool { return n.call().RequireTiers() == nil })
 	n.withFiles(1)
 	b.intercept(frozen)
 	n.produce("t", 0, 10)
