@@ -95,6 +95,17 @@ func (n *Node) Shortage() aof.Shortage {
 	return max(n.o.Log.Shortage(), aof.Shortage(n.space.majority.Load()))
 }
 
+// MemberDiskFull reports whether this node leads, and a member that answers has a full disk. Any goroutine.
+func (n *Node) MemberDiskFull() bool {
+	return n.Leading() && n.space.anyShort() && slices.ContainsFunc(n.Status().Members, func(m MemberStatus) bool {
+		return n.answers(&m) && n.space.shortageOf(m.ID) != aof.NoShortage
+	})
+}
+
+func (n *Node) answers(m *MemberStatus) bool {
+	return m.ID == n.o.NodeID || (m.Connected && time.Since(m.LastContact) < rpcTimeout)
+}
+
 // majorityShortage counts only the voters that answer. It never refuses deletions: trying one costs nothing.
 func (n *Node) majorityShortage() aof.Shortage {
 	if !n.Leading() || !n.space.anyShort() {
@@ -102,7 +113,7 @@ func (n *Node) majorityShortage() aof.Shortage {
 	}
 	var levels []aof.Shortage
 	for _, m := range n.Status().Members {
-		if m.Voter && (m.ID == n.o.NodeID || (m.Connected && time.Since(m.LastContact) < rpcTimeout)) {
+		if m.Voter && n.answers(&m) {
 			levels = append(levels, n.space.shortageOf(m.ID))
 		}
 	}

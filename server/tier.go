@@ -29,10 +29,15 @@ func (st *store) newTiers() *tier.Service {
 		Store: objstore.WithFS(o.TierStore, st.backupFiles), URL: c.Tier.To, KeepDeleted: c.Tier.KeepDeleted,
 		FileBytes: o.TierFileBytes, Memory: c.Budget(),
 		TookOver: o.finishingRestore, // a server whose claim of the backup fails never serves
-		DiskLow:  func() bool { return health.DiskIsLow(o.FS.Space(c.DataDir)) },
-		DiskFull: func() bool { return st.shortage() != aof.NoShortage }, AskMembers: st.askMembersToRead,
-		Clock: o.Clock, Logger: o.Logger, Background: background,
+		DiskFull: func() bool { return st.shortage() != aof.NoShortage }, DiskLow: st.anyDiskIsLow,
+		AskMembers: st.askMembersToRead,
+		Clock:      o.Clock, Logger: o.Logger, Background: background,
 	})
+}
+
+// anyDiskIsLow hears of another member's disk only once that is full. It stays behind until this log shrinks.
+func (st *store) anyDiskIsLow() bool {
+	return health.DiskIsLow(st.o.FS.Space(st.o.Config.DataDir)) || (st.cluster != nil && st.cluster.MemberDiskFull())
 }
 
 func (st *store) askMembersToRead(ctx context.Context, path string) error {

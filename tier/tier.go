@@ -62,7 +62,7 @@ type Options struct {
 
 	// DiskFull says whether producers are refused for lack of space. It does not block.
 	DiskFull func() bool
-	// DiskLow says whether they soon will be. It may block.
+	// DiskLow says whether they soon will be, or some member's disk is full. It may block.
 	DiskLow func() bool
 	// AskMembers returns nil once Service.CanRead has done so on a majority of a cluster, counting this node as one.
 	AskMembers func(ctx context.Context, path string) error

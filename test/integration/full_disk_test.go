@@ -35,8 +35,13 @@ func startOnDisk(t *testing.T, o servertest.Options, size int64) (*servertest.Se
 // startOnDisks starts three nodes on disks of these sizes. The first one leads.
 func startOnDisks(t *testing.T, sizes ...int64) (testCluster, *tenant.Tenant) {
 	t.Helper()
+	return startOnDisksWith(t, notForwarding, sizes...)
+}
+
+func startOnDisksWith(t *testing.T, o servertest.Options, sizes ...int64) (testCluster, *tenant.Tenant) {
+	t.Helper()
 	t.Parallel()
-	c := newThree(t, notForwarding)
+	c := newThree(t, o)
 	for i, n := range c.Nodes {
 		c.Machine(n).Disk().SetSpace(sizes[i])
 	}
