@@ -39,7 +39,7 @@ func (c *Call) Define(kind, name string, decide Redefine) (was, is *engine.Defin
 			d.Body = to.Body
 			open = l.batches.opener(refusedFrom(len(d.Body))) // a runner can be paused on a full disk
 		}
-		if was == nil && name != RoutesName { // a full disk is a reason to give a prefix away
+		if was == nil && name != RoutesName && kind != TierKind { // a full disk is a reason to set those
 			open = l.batches.openerToGrow
 		}
 		if err := l.mayDefine(&c.Request, d); err != nil {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/server/servertest"
 	"ayder/test/testkit"
 )
 
@@ -28,4 +29,15 @@ func TestEvictionEmptiesTheFullDiskOfAFollower(t *testing.T) {
 		return err == nil && bodyHas(r, `"count":1`) && testkit.Succeeded(c.Ask(small, "GET", "/ready", nil)) == nil
 	})
 	c.awaitOffset("a", 0, small)
+}
+
+func TestTieringCanBeginOnAFullDisk(t *testing.T) {
+	testkit.Slow(t)
+	s, u := startOnDisk(t, servertest.Options{Args: tierArgs}, 32<<20)
+	u.FillTopic("a")
+	s.Connect(t).MustDo(t, "PUT", "/broker/topics/a/tier", `{"local_bytes":4000000}`)
+	testkit.Eventually(t, "a write", func() bool {
+		s.Pass(time.Second)
+		return u.Keep()
+	})
 }
