@@ -68,23 +68,23 @@ func wasRestored(b *broker.Broker) bool {
 // hasFiles may be called with nil.
 func hasFiles(m *engine.Manifest) bool { return m != nil && (m.First < m.Next || m.Pending != nil) }
 
-// ruleOf returns the rule by which a topic is uploaded, if it is. The topic may be nil. One that is being moved here
-// must wait, because the last step of the move may make it a compacted one.
+// ruleOf returns the rule by which a topic is uploaded, if it is. The topic may be nil.
 func ruleOf(e *engine.Engine, t *engine.Topic) (rule engine.TierRule, on bool) {
 	if t == nil {
 		return rule, false
 	}
 	rule, found := e.TierRuleOf(t)
-	return rule, found && !rule.Off && t.WhyUntierable() == "" && broker.CheckArrived(t) == nil
+	return rule, found && !rule.Off && t.WhyUntierable() == "" && !awaitsArrival(e, t)
 }
 
-// awaitsArrival reports that a topic has a rule, and is being moved here.
+// awaitsArrival reports that a topic has a rule, and is being moved here. It must wait, because the last step of the
+// move may make it a compacted one. With a local limit of its own it does not, since it may be larger than the disk.
 func awaitsArrival(e *engine.Engine, t *engine.Topic) bool {
 	if t == nil || broker.CheckArrived(t) == nil {
 		return false
 	}
 	rule, found := e.TierRuleOf(t)
-	return found && !rule.Off
+	return found && !rule.Off && (rule.Glob != "" || !hasLocalLimit(rule))
 }
 
 // at returns a partition's item of a list, which is shorter than a topic that has grown.

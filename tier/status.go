@@ -239,7 +239,7 @@ func (s *Service) state(b *broker.Broker, t *engine.Topic, m *engine.Manifest, k
 	case on:
 		return StateRunning, ""
 	case awaitsArrival(b.Engine(), t):
-		return StateOff, "it is being moved here, and is uploaded once that is done"
+		return StateOff, "it is being moved here, and is uploaded once that is done, or it has a local limit of its own"
 	case rule.Glob != "" && !rule.Off:
 		return StateUnsupported, t.WhyUntierable()
 	}

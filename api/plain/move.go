@@ -152,8 +152,8 @@ func (r *Request) whatStays(t *engine.Topic, queues []*broker.QueueStatus) (all 
 			"which uploads all messages again")
 	}
 	if r.Engine.Manifest(t.ID()).HasEvicted() {
-		say("messages that are only in the tier store are copied too: the new topic needs disk space for all of them " +
-			"until it evicts them")
+		say("messages that are only in the tier store are copied too: unless the new topic's disk has room for all, " +
+			"give it a limit as soon as the copy has begun, with ayder topic tier NEW --local-bytes")
 	}
 	pipelines, err := r.Pipelines()
 	if err != nil {

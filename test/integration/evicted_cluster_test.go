@@ -1,13 +1,16 @@
 package integration
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"testing"
 	"time"
 
+	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
+	"ayder/test/testkit/tenant"
 )
 
 // The topic never reaches its limit, and the leader's own disk gives it no reason to evict.
@@ -40,4 +43,39 @@ func TestTieringCanBeginOnAFullDisk(t *testing.T) {
 		s.Pass(time.Second)
 		return u.Keep()
 	})
+}
+
+func TestATopicMovesToADiskThatIsSmallerThanItself(t *testing.T) {
+	testkit.Slow(t)
+	testkit.Bulky(t)
+	t.Parallel()
+	from, old := startMoveSite(t)
+	const disk, messages = 32 << 20, 45
+	c := old.Connect(t)
+	for i := range messages {
+		c.MustProduce(t, "t", 0, testkit.Counted(i, len(tenant.Slab)))
+	}
+	from.commit("t", "g", 0)
+
+	s := servertest.New(t, servertest.Options{Args: tierArgs})
+	s.Disk().SetSpace(disk)
+	s.Start()
+	from.move(1, "disk_full", "t", "u", "--to-server", "http://"+s.Addr, "--retry=0")
+	s.Connect(t).MustDo(t, "PUT", "/broker/topics/u/tier", `{"local_bytes":4000000}`)
+	testkit.Eventually(t, "the move ends", func() bool {
+		s.Pass(time.Second)
+		_, code := clitest.Run(t, old.Addr, "", "topic", "move", "t", "u", "--to-server", "http://"+s.Addr, "--retry=0")
+		return code == 0
+	})
+	next := 0
+	_, err := s.Connect(t).Each("u", 0, 0, func(m *testkit.Message) error {
+		if !bytes.Equal(m.ValueB64, testkit.Counted(next, len(tenant.Slab))) {
+			return fmt.Errorf("offset %d is %.30q", next, m.ValueB64)
+		}
+		next++
+		return nil
+	})
+	if err != nil || next != messages {
+		t.Errorf("the new topic has %d of %d messages: %v", next, messages, err)
+	}
 }
