@@ -98,7 +98,7 @@ func (r *runner) list(t *topic, m *engine.Manifest) error {
 	t.listed, t.listedAt = true, now
 	t.learn(func(f *facts) { f.folder, f.resumed = found, f.resumed && !was.resumed })
 	r.logSurvey(m, found)
-	return nil
+	return l.showMembers()
 }
 
 func (r *runner) logSurvey(m *engine.Manifest, s survey) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -20,9 +21,27 @@ const (
 	answerWaitMax = 5 * time.Second
 	answersMax    = 1 // at a time, so that a store that hangs does not take the connections that catch-up needs
 
-	// storeProblemLasts is how long a failure is reported unless the leader asks again, as it does for each file.
+	// A failure is reported for so long, unless the leader asks again. A store without the file is another one, which
+	// stays so until the next listing.
 	storeProblemLasts = 2 * UploadDefault
+	otherStoreLasts   = listEvery + storeProblemLasts
 )
+
+// showMembers has them read the newest evicted file that a listing has found sound. So one that has joined with another
+// store reports that, even if nothing more is evicted.
+func (l *listing) showMembers() error {
+	for _, e := range slices.Backward(l.expected) {
+		if _, lost := findFault(l.survey.lost, e.number); !e.onlyCopy || lost {
+			continue
+		}
+		f, err := entries{l.call, l.manifest}.firstIn(e.number, e.number+1)
+		if f != nil && l.options.AskMembers != nil {
+			_ = l.options.AskMembers(l.ctx, pathOf(l.manifest, f.Name)) // each reports its own failure
+		}
+		return err
+	}
+	return nil
+}
 
 // answers is a member's part.
 type answers struct {
@@ -32,7 +51,7 @@ type answers struct {
 
 type failedAnswer struct {
 	reason string
-	at     time.Duration // by Service.steady
+	until  time.Duration // by Service.steady
 }
 
 // CanRead is this node's answer to Options.AskMembers. It blocks for a few seconds at most.
@@ -44,16 +63,18 @@ func (s *Service) CanRead(ctx context.Context, path string) error {
 	if s.answers.running.Add(1) > answersMax {
 		return errors.New("it is still waiting for the store")
 	}
-	err := s.readFooterOf(ctx, path)
+	err, lasts := s.readFooterOf(ctx, path), storeProblemLasts
 	if err == nil {
 		s.answers.failure.Store(nil)
 		return nil
+	} else if errors.Is(err, objstore.ErrNotFound) {
+		err, lasts = fmt.Errorf("its --tier-to has no %s", path), otherStoreLasts
 	}
 	reason := "this node could not read a file that the leader has in its tier store: " + err.Error()
 	if s.StoreProblem() == "" {
 		s.options.Logger.Warn(reason)
 	}
-	s.answers.failure.Store(&failedAnswer{reason, s.steady()})
+	s.answers.failure.Store(&failedAnswer{reason, s.steady() + lasts})
 	return err
 }
 
@@ -64,15 +85,12 @@ func (s *Service) readFooterOf(ctx context.Context, path string) error {
 	ctx, cancel := context.WithTimeout(ctx, answerWaitMax)
 	defer cancel()
 	_, err := fileSource{ctx, s.options.Store, parquetfile.TailBytes, s.request}.open(path)
-	if errors.Is(err, objstore.ErrNotFound) {
-		return fmt.Errorf("its --tier-to has no %s", path)
-	}
 	return err
 }
 
 // StoreProblem says why this node could not read the leader's store when last asked, or is "". It does not block.
 func (s *Service) StoreProblem() string {
-	if f := s.answers.failure.Load(); f != nil && s.steady()-f.at < storeProblemLasts {
+	if f := s.answers.failure.Load(); f != nil && s.steady() < f.until {
 		return f.reason
 	}
 	return ""

@@ -40,6 +40,26 @@ func TestEvictionWaitsForAMajorityWhateverTheWriteConcern(t *testing.T) {
 	}
 }
 
+func TestAMemberWithAnotherStoreSaysSoAlthoughNothingIsEvicted(t *testing.T) {
+	c, n := startCluster(t)
+	n.evicted(1)
+	odd := c.Nodes[2]
+	c.Stop(odd)
+	n.SetTierStore(func() objstore.Store { return newBucket() })
+	c.Start(odd)
+	testkit.Eventually(t, "it reports a problem", func() bool {
+		c.Pass(day)
+		return strings.Contains(c.Machine(odd).Tiers().StoreProblem(), "its --tier-to has no t/")
+	})
+	c.Pass(3 * time.Hour)
+	if c.Machine(odd).Tiers().StoreProblem() == "" {
+		t.Error("the problem has ended before the next listing")
+	}
+	if problem := c.Machine(c.Nodes[1]).Tiers().StoreProblem(); problem != "" {
+		t.Error(problem)
+	}
+}
+
 func TestOnlyAMajoritysStoreBecomesTheOnlyCopy(t *testing.T) {
 	t.Parallel()
 	c := servertest.NewCluster(t, 3, servertest.Options{Args: []string{"--tier-to=" + servertest.TierDir}})
