@@ -65,6 +65,7 @@ type group struct {
 	first, next uint64
 	newestMs    uint64
 	file        uint64 // its number
+	footer      uint64 // the serial of the one by which it is loaded
 	bytes       int
 
 	loaded   chan struct{}    // closed when sections or err is set
@@ -84,8 +85,9 @@ type group struct {
 
 // file is the end of one.
 type file struct {
-	path  string
-	topic uint32
+	path   string
+	topic  uint32
+	serial uint64 // counts the requests for footers
 
 	loaded chan struct{} // closed when footer or err is set
 	footer *parquetfile.Footer

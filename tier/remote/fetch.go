@@ -49,9 +49,12 @@ func (r *Reader) fetch(ctx context.Context, m *miss) (g *group, skipTo uint64, e
 		return nil, 0, err
 	}
 	g, skipTo, err = r.fetchFrom(ctx, m, p)
-	if isDamage(err) { // An erasure may have rewritten the file since its footer was read.
+	// An erasure may have rewritten the file since its footer was read. So damage counts only by a later footer, and the
+	// row group that an attempt has joined may be another reader's, with the old one.
+	for old, again := r.opened.Load(), isDamage(err); again; {
 		r.unpinFailed(g)
 		g, skipTo, err = r.fetchFrom(ctx, m, p)
+		again = isDamage(err) && g != nil && g.footer <= old
 	}
 	if err != nil {
 		r.unpinFailed(g)
@@ -188,7 +191,7 @@ func (r *Reader) openFile(p place) *file {
 	f := r.files[p.path()]
 	switch {
 	case f == nil:
-		f = &file{path: p.path(), topic: p.stream.Topic, loaded: make(chan struct{})}
+		f = &file{path: p.path(), topic: p.stream.Topic, serial: r.opened.Add(1), loaded: make(chan struct{})}
 		r.files[f.path] = f
 		go r.loadFile(f)
 	case f.element != nil:
@@ -233,7 +236,7 @@ func (r *Reader) load(f *file, p place, i int, end uint64, bytes int, ahead *run
 	for _, index := range f.footer.Groups[i:] {
 		g := &group{
 			partition: p.partition, first: index.First, next: index.Next, newestMs: index.NewestMs, file: p.number,
-			bytes: roomFor(&index), loaded: make(chan struct{}), run: ahead,
+			footer: f.serial, bytes: roomFor(&index), loaded: make(chan struct{}), run: ahead,
 		}
 		bytes -= index.PlainBytes
 		follows := index.Partition == p.stream.Partition && g.first == next && next < end && bytes >= 0

@@ -30,7 +30,7 @@ func (r *Reader) shrink(unused time.Duration, bytes, spare int) (fits bool) {
 	}
 	var large []*group
 	for e := r.open.Front(); e != nil && time.Since(e.Value.(*group).usedAt) >= unused; e = e.Next() {
-		if g := e.Value.(*group); g.bytes > share {
+		if g := e.Value.(*group); g.bytes > share && g.pins == 0 {
 			large = append(large, g)
 		}
 	}

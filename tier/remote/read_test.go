@@ -171,6 +171,27 @@ func TestAFileIsRewrittenUnderAReader(t *testing.T) {
 	})
 }
 
+// The reads wait in line with the old footer. So the first one's second attempt meets the third one's first.
+func TestAFileIsRewrittenUnderReadersThatWaitForRoom(t *testing.T) {
+	h := threeFiles(t)
+	h.on(small, func(t *testing.T, n *node) {
+		n.limit = 1 // one row group at a time
+		n.mustRead(0, 1, span(0, 1))
+		h.floor.Store(25)
+		h.encode(h.paths[0], part(25, 100))
+		var readers sync.WaitGroup
+		for _, offset := range []uint64{50, 70, 50} {
+			readers.Go(func() {
+				if got, err := n.page(0, offset, 100, 1, 0); err != nil || !slices.Equal(got, span(offset, offset+1)) {
+					t.Errorf("offset %d: %v, %v", offset, got, err)
+				}
+			})
+			synctest.Wait()
+		}
+		readers.Wait()
+	})
+}
+
 func TestDeletedMessagesLeaveTheCache(t *testing.T) {
 	for _, h := range []*history{threeFiles(t), newHistory(t, 1, 100, 1000).withFiles(3, 100)} {
 		h.on(small, func(t *testing.T, n *node) {

@@ -76,6 +76,7 @@ type Reader struct {
 
 	waiting, memoryBytes       atomic.Int64
 	hits, misses, damagedReads atomic.Uint64
+	opened                     atomic.Uint64 // the serial of the newest file
 
 	mu sync.Mutex // guards the rest, and is never held for long
 	cache
