@@ -27,7 +27,7 @@ func (f *fetch) isEvicted(r *read) bool {
 
 // fetchEvicted postpones the reads that would wait for the store, and reports whether any is left out.
 func (f *fetch) fetchEvicted() (leftOut bool) {
-	local, evicted, failing := false, false, false
+	var local, evicted, failing bool
 	f.storeAnswered = false
 	for i := range f.reads {
 		r := &f.reads[i]

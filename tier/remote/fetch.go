@@ -49,8 +49,8 @@ func (r *Reader) fetch(ctx context.Context, m *miss) (g *group, skipTo uint64, e
 		return nil, 0, err
 	}
 	g, skipTo, err = r.fetchFrom(ctx, m, p)
-	// An erasure may have rewritten the file since its footer was read. So damage counts only by a later footer, and the
-	// row group that an attempt has joined may be another reader's, with the old one.
+	// An erasure may have rewritten the file since its footer was read. So damage counts only by a later footer, and
+	// the row group that an attempt has joined may be another reader's, with the old one.
 	for old, again := r.opened.Load(), isDamage(err); again; {
 		r.unpinFailed(g)
 		g, skipTo, err = r.fetchFrom(ctx, m, p)

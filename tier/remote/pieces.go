@@ -58,7 +58,8 @@ func (g *group) piece(from uint64, bytes int) *group {
 	for _, sec := range g.sectionsFrom(from) {
 		end := sec.Base + uint64(sec.Count)
 		sec = broker.CutSection(sec, from, end)
-		if p.next += countWithin(sec, bytes-p.bytes-sectionBytes); p.next > sec.Base {
+		p.next += countWithin(sec, bytes-p.bytes-sectionBytes)
+		if p.next > sec.Base {
 			sec = broker.CutSection(sec, from, p.next)
 			sec.Body = slices.Clone(sec.Body)
 			p.sections = append(p.sections, sec)
@@ -78,7 +79,8 @@ func (g *group) piece(from uint64, bytes int) *group {
 // countWithin returns how many of a section's first messages fit so many bytes.
 func countWithin(sec record.Section, bytes int) (count uint64) {
 	for it := sec.Records(); count < uint64(sec.Count); count++ {
-		if it.Skip(1); len(sec.Body)-it.Left() > bytes {
+		it.Skip(1)
+		if len(sec.Body)-it.Left() > bytes {
 			break
 		}
 	}
