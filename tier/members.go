@@ -21,10 +21,8 @@ const (
 	answerWaitMax = 5 * time.Second
 	answersMax    = 1 // at a time, so that a store that hangs does not take the connections that catch-up needs
 
-	// A failure is reported for so long, unless the leader asks again. A store without the file is another one, which
-	// stays so until the next listing.
+	// storeProblemLasts is how long a failure is reported unless the leader asks again, as it does for each file.
 	storeProblemLasts = 2 * UploadDefault
-	otherStoreLasts   = listEvery + storeProblemLasts
 )
 
 // showMembers has them read the newest evicted file that a listing has found sound. So one that has joined with another
@@ -68,7 +66,8 @@ func (s *Service) CanRead(ctx context.Context, path string) error {
 		s.answers.failure.Store(nil)
 		return nil
 	} else if errors.Is(err, objstore.ErrNotFound) {
-		err, lasts = fmt.Errorf("its --tier-to has no %s", path), otherStoreLasts
+		err = fmt.Errorf("its --tier-to has no %s", path)
+		lasts += listEvery // it is another store, and the next question may come only with the next listing
 	}
 	reason := "this node could not read a file that the leader has in its tier store: " + err.Error()
 	if s.StoreProblem() == "" {
