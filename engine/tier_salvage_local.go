@@ -154,15 +154,15 @@ func (v *Salvager) lostWith(t *Topic, local []Mark) (n uint64) {
 }
 
 // mayHaveEvicted is false for a topic that only uploads: its owner has not agreed that the files become the only copy.
-// Lost frames may have changed that, and then the log lacks the oldest messages.
+// Lost frames may have changed that, and then the log lacks the oldest messages. Without a head even the floors are
+// lost, so nothing tells which those were.
 func (v *Salvager) mayHaveEvicted(t *Topic) bool {
 	m := v.Manifest(t.id)
-	if r, _ := v.TierRuleOf(t); m.HasEvicted() || r.LocalMs > 0 || r.LocalBytes > 0 {
+	if r, _ := v.TierRuleOf(t); m == nil || m.HasEvicted() || r.LocalMs > 0 || r.LocalBytes > 0 {
 		return true
 	}
 	known := v.headKnownAt(t.id)
-	stale := m == nil || v.damage.EndUnknown ||
-		slices.ContainsFunc(v.damage.Holes, func(h Hole) bool { return h.Last > known })
+	stale := v.damage.EndUnknown || slices.ContainsFunc(v.damage.Holes, func(h Hole) bool { return h.Last > known })
 	return stale && slices.ContainsFunc(t.partitions, func(p *Partition) bool {
 		first := v.SkipGaps(p.stream, p.Floor())
 		return contains(v.filed[p.stream], first) && !contains(v.held[p.stream].ranges, first)
