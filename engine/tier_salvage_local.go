@@ -33,18 +33,21 @@ func (v *Salvager) noteEntries(sec *record.Section) {
 	}
 }
 
-// dropUnusableEntries leaves the entries that are kept, and whose offsets no later one repeats. The gaps that an
-// earlier repair has made of those may be lost with the checkpoints.
+// dropUnusableEntries leaves the entries that are kept, and that no earlier repair has given up. Its gaps may be lost
+// with the checkpoints. Then a later head ends before such an entry, or a later entry repeats its offsets or is of
+// another folder.
 func (v *Salvager) dropUnusableEntries(topic uint32) {
-	s := ManifestStream(topic)
+	s, m := ManifestStream(topic), v.Manifest(topic)
 	first, _ := v.FloorOf(s)
 	var usable []heldEntry
 	for _, h := range v.entries[topic] {
-		if h.number < first || v.SkipGaps(s, h.number) != h.number {
+		f, folder := h.decode()
+		rewound := m != nil && h.number < m.Next && !reaches(endOffsets(m.Ends), f.ends())
+		if h.number < first || v.SkipGaps(s, h.number) != h.number || rewound {
 			continue
 		}
-		for f, _ := h.decode(); len(usable) > 0; usable = usable[:len(usable)-1] {
-			if before, _ := usable[len(usable)-1].decode(); f.follows(before.tierEnds()) {
+		for ; len(usable) > 0; usable = usable[:len(usable)-1] {
+			if before, in := usable[len(usable)-1].decode(); in == folder && f.follows(before.tierEnds()) {
 				break
 			}
 		}
