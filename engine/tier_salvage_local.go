@@ -123,6 +123,7 @@ func (v *Salvager) moveLocalFloors(t *Topic) {
 	if least >= before {
 		return
 	}
+	verified := m.localOffsets()
 	m.Evicted, m.Local = m.First, nil
 	if last != nil {
 		m.Evicted, m.Local = last.Number+1, last.marks()
@@ -137,6 +138,10 @@ func (v *Salvager) moveLocalFloors(t *Topic) {
 			v.reportLoss("the local copy of %s offsets %d to %d; they are read from the tier store, folder %s",
 				p.name(), r.First, r.Next-1, m.Folder)
 		}
+	}
+	if !reaches(verified, m.localOffsets()) {
+		v.reportLoss("perhaps some of those messages of topic %s, since a repair does not read their files: "+
+			"keep a copy of the damaged log until ayder check DIR --tier-to STORE has passed", t.Name())
 	}
 	v.setManifest(t.id, &m)
 	if old == nil {

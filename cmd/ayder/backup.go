@@ -64,7 +64,8 @@ func restoreTool() *dirTool {
 			args[1], r.Index, backup.ShowTime(r.TimeMs), r.Topics, r.Messages, r.Keys)
 		if r.Evicted > 0 {
 			fmt.Fprintf(os.Stderr, "ayder: %d more messages were evicted, and are not in the restored directory: "+
-				"start the server with the original's --tier-to to read them\n", r.Evicted)
+				"start the server with the original's --tier-to to read them. Those that the original has deleted "+
+				"since may be gone: ayder check %s --tier-to STORE tells\n", r.Evicted, args[1])
 		}
 		return statusOf(r.OK()), errors.Join(err, r.Print(os.Stdout))
 	}
