@@ -78,6 +78,8 @@ func (fl *Floors) CutBefore(b *record.Batch, p *Partition, at Mark) (Cut, error)
 	case at.Offset <= have.Offset:
 		return Cut{Batch: pending.batch}, nil
 	}
+	// After a repair, the partition's count may lack evicted messages that the caller has counted.
+	at.Bytes = min(at.Bytes, p.index.total-p.index.leastBytesFrom(at.Offset))
 	at.Bytes = max(at.Bytes, have.Bytes) // its count may lack compacted messages that the last one had
 	b.AppendCommand(record.SectionFloor, p.stream, at.Offset, binary.LittleEndian.AppendUint64(nil, at.Bytes))
 	fl.pending[p] = pendingFloor{at, b}
