@@ -82,7 +82,10 @@ func (v *Salvager) intactOffsets(p *Partition) (sound []Range, doubt string) {
 // unknownEnd reports whether holes may have held a partition's last messages, and how many messages fit into those
 // that are not at the end of the log.
 func (v *Salvager) unknownEnd(p *Partition) (open bool, lostMax uint64) {
-	known := max(v.held[p.stream].index, v.TopicByID(p.stream.Topic).created)
+	known := v.held[p.stream].index
+	if _, standsIn := slices.BinarySearch(v.unnamed, p.stream.Topic); !standsIn { // or it is older than it says
+		known = max(known, v.TopicByID(p.stream.Topic).created)
+	}
 	for _, h := range v.damage.Holes {
 		if h.Last > known && h.Ends == nil {
 			open = true
