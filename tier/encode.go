@@ -82,8 +82,12 @@ func (r *runner) encodeNext(m *engine.Manifest, p plan) (*engine.TierFile, []byt
 		if !e.takes(w.storedMs) || messagesIn(r.engine, streamOf(m.Topic, i), part.First, w.from.Offset) > 0 {
 			continue
 		}
-		before := e.plainBytes
-		next, newestMs, err := e.add(i, w.from.Offset, w.end.Offset)
+		// An entry must not span a gap. A later repair may have lost the gap, and would take its offsets to be filed.
+		before, upTo := e.plainBytes, w.end.Offset
+		if gaps := r.engine.Gaps(streamOf(m.Topic, i), w.from.Offset); len(gaps) > 0 {
+			upTo = min(upTo, gaps[0].First)
+		}
+		next, newestMs, err := e.add(i, w.from.Offset, upTo)
 		if err != nil {
 			return nil, nil, err
 		}

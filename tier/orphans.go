@@ -56,7 +56,7 @@ func (l *listing) isSuperfluous(name string) (bool, error) {
 		i := int(g.Partition)
 		offset := firstNeeded(l.engine, m.Topic, i, g.First, g.Next)
 		if messagesIn(l.engine, streamOf(m.Topic, i), offset, g.Next) < g.Next-offset {
-			return false, nil // even if a later file spans the gap
+			return false, nil // it has messages that the log has given up
 		}
 		for entryIsLost && offset < g.Next {
 			f, err := entries{l.call, m}.find(i, offset)
