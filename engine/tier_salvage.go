@@ -96,6 +96,10 @@ func (v *Salvager) giveUpTierFiles() {
 	}
 	for old := range v.Manifests() {
 		m, s := *old, ManifestStream(old.Topic)
+		t := v.TopicByID(m.Topic)
+		if t != nil {
+			m.Name = t.Name() // which is another if its creation is lost
+		}
 		for _, r := range v.tierFilesExcept(old, v.entryNumbers(m.Topic)) {
 			v.reportLoss("the entries of tiered files %d to %d of topic %s; the files stay in the store",
 				r.First, r.Next-1, m.Name)
@@ -109,7 +113,7 @@ func (v *Salvager) giveUpTierFiles() {
 			v.reportLoss("perhaps the last uploads of topic %s, which will be repeated; "+
 				"ayder topic tier --prune then removes the duplicates", m.Name)
 		}
-		if t := v.TopicByID(m.Topic); t != nil {
+		if t != nil {
 			v.rewindUploads(t, &m)
 			v.fitManifest(t, &m)
 		}

@@ -58,7 +58,7 @@ func forked(b Log, m *engine.Manifest) bool { return m.Branch != b.Branch() }
 // wasRestored reports that the log has had another branch, whose server may have written to the same folders.
 func wasRestored(b *broker.Broker) bool {
 	for _, epoch := range b.NumberedEpochs() {
-		if epoch.Branch != b.Branch() {
+		if epoch.Branch != b.Branch() || epoch.RestoredMs != 0 { // a repair may have lost the epochs before
 			return true
 		}
 	}

@@ -102,7 +102,10 @@ func (s *Service) Resume(c *broker.Call, topicOrGlob string) (topics int, err er
 			topics++
 		}
 	}
-	return topics, nil
+	if len(all) > 0 { // a repair may have lost the runner's definition
+		err = prepare(c, nil, false)
+	}
+	return topics, err
 }
 
 func (s *Service) resume(c *broker.Call, m *engine.Manifest) error {
