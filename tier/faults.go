@@ -133,7 +133,7 @@ func (r *runner) scrub(t *topic, m *engine.Manifest) error {
 		t.scrubStep = now + 1
 	}
 	for t.scrubStep = max(t.scrubStep, now+1-min(now, scrubSteps)); t.scrubStep <= now; t.scrubStep++ {
-		number := max(t.scrubNext, m.First)
+		number := r.engine.SkipGaps(engine.ManifestStream(m.Topic), max(t.scrubNext, m.First))
 		number += (t.scrubStep%scrubSteps + scrubSteps - number%scrubSteps) % scrubSteps
 		if number >= m.Evicted {
 			t.scrubNext = 0
