@@ -163,9 +163,10 @@ func TestRepairOfEvictedMessages(t *testing.T) {
 		"and perhaps its rule": {
 			TierSettings{}, 14, 0, []uint64{3, 15}, "local 1, uploaded 4, gaps [] [{4 5}]", "0 to 0",
 		},
-		"all heads":           {limited, 2, 15, []uint64{3, 4}, "local 2, uploaded 2, gaps [] [{2 5}]", "0 to 1"},
-		"the later heads":     {limited, 8, 15, []uint64{3, 4}, "local 2, uploaded 2, gaps [] [{2 4}]", "0 to 1"},
-		"an uploaded message": {limited, 15, 0, []uint64{5}, "local 3, uploaded 4, gaps [] []", "2 to 2"},
+		"all heads":            {limited, 2, 15, []uint64{3, 4}, "local 2, uploaded 2, gaps [] [{2 5}]", "0 to 1"},
+		"the later heads":      {limited, 8, 15, []uint64{3, 4}, "local 2, uploaded 2, gaps [] [{2 4}]", "0 to 1"},
+		"an uploaded message":  {limited, 15, 0, []uint64{5}, "local 3, uploaded 4, gaps [] []", "2 to 2"},
+		"whose file is unread": {limited, 15, 0, []uint64{5}, "local 3, uploaded 4, gaps [] []", "keep a copy"},
 		"of a topic that only uploads": {
 			TierSettings{}, 14, 0, []uint64{5, 15}, "local 0, uploaded 4, gaps [{2 3}] [{4 5}]", "offsets 2 to 2",
 		},
@@ -269,5 +270,67 @@ func TestARepairKeepsTheEntriesOfEvictedFiles(t *testing.T) {
 	lost := w.repairedTiers(4, 0, 4, cut)
 	if gaps := w.e.Gaps(ManifestStream(1), 0); len(gaps) > 0 {
 		t.Errorf("the entries %v are given up:\n%s", gaps, lost)
+	}
+}
+
+// The caller counts evicted messages by their files. After a repair, the partition's own count may lack them.
+func TestAFloorCountsNoMoreBytesThanItsPartition(t *testing.T) {
+	w := newWorld(t, Config{})
+	p := w.topic("t", 1).Partition(0)
+	for range 4 {
+		w.many(p, "", "a", "b")
+		w.commit()
+		w.later(10_000)
+	}
+	_, err := p.owner.Floors().CutBefore(w.open[p.Shard()], p, Mark{1, p.End().Bytes})
+	testkit.Must(t, err)
+	w.commit()
+	sameState(t, w.e, w.recovered(Config{}, w.checkpoint(), len(w.frames)))
+}
+
+// Only an entry tells of the topic, and the frames after it may have had more messages.
+func TestARepairReportsTheUnknownEndOfATopicThatItRecreates(t *testing.T) {
+	w := evictingWorld(t, TierSettings{LocalMs: 1})
+	v := NewSalvager(New(Config{}))
+	testkit.Must(t, v.NotePresent(w.frame(8)))
+	lost, err := v.Finish(Damage{End: 16, Holes: []Hole{{First: 1, Last: 15, BytesMax: 1000}}})
+	testkit.Must(t, err)
+	if !slices.Contains(lost, "topic recovered-1 partition 0 offsets 1 and later") {
+		t.Errorf("lost: %q", lost)
+	}
+	if next := v.TopicByID(1).Partition(0).Next(); next < 4 {
+		t.Errorf("offset %d is given out again", next)
+	}
+}
+
+// The log still has the entries, and the gaps that the first repair has made of them are lost.
+func TestASecondRepairUsesNoEntryThatTheFirstHasGivenUp(t *testing.T) {
+	second := func(w *world, withHead bool, present ...int) *Manifest {
+		v, end := NewSalvager(New(Config{})), len(w.frames)
+		for _, index := range append(present, end) {
+			testkit.Must(t, v.NotePresent(w.frame(index)))
+		}
+		d := Damage{End: uint64(end), Holes: []Hole{{First: 1, Last: uint64(end)}}}
+		if withHead {
+			testkit.Must(t, v.Apply(w.frame(end)))
+			d.Holes[0].Last--
+		}
+		_, err := v.Finish(d)
+		testkit.Must(t, err)
+		return v.Manifest(1)
+	}
+
+	w := evictingWorld(t, TierSettings{LocalMs: 1})
+	w.repairedTiers(15, 0, 12)
+	w.do(changeHead(1, func(m *Manifest) { m.Branch = "second" }))
+	if m := second(w, true, 8, 10, 14); m.whyNotAfter(m, nil) != "" {
+		t.Errorf("the head can never change again, since %s", m.whyNotAfter(m, nil))
+	}
+
+	w = evictingWorld(t, TierSettings{})
+	w.e.setManifest(1, &Manifest{Topic: 1, Name: "t", Folder: "new", First: 4, Next: 4, Ends: []TierEnd{{Mark{1, 25}, 8}}})
+	w.do(beginUpload(1, 4), finishUpload(1))
+	if m := second(w, false, 8); m.Folder != "new" {
+		t.Errorf("the files are looked for in %q", m.Folder)
 	}
 }
