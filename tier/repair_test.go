@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/aof/aoftest"
 	"ayder/aof/repair"
 	"ayder/backup"
 	"ayder/broker/problem"
@@ -142,6 +143,50 @@ func TestRandomRepairsLoseOnlyWhatTheyReport(t *testing.T) {
 				d.mustRead()
 				d.recover()
 				d.mustRead()
+			}
+		})
+	}
+}
+
+// The original goes on evicting, deleting and erasing after each point.
+func TestRandomRestoresReadAllAndChangeNoFile(t *testing.T) {
+	testkit.Slow(t)
+	for seed := range testkit.BriefOrLong(2, 40) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			d := newDrill(start(t, fmt.Sprint("--loops=", 1+seed%2), "--backup-to="+servertest.BackupDir), uint64(seed))
+			var indexes []uint64
+			var kept []map[place]string
+			for range 4 {
+				for range 6 {
+					d.step()
+				}
+				d.write(d.streams[0])
+				index := d.Broker().Applied()
+				indexes, kept = append(indexes, index), append(kept, maps.Clone(d.kept))
+				testkit.Eventually(t, "the backup has it", func() bool {
+					d.Pass(10 * time.Second)
+					_, err := d.Backup().Restore(t.Context(), aoftest.NewMemFS(1), servertest.Dir,
+						backup.Target{Index: &index}, func(_, _ int64) {})
+					return err == nil
+				})
+			}
+			testkit.Must(t, d.Stop())
+			files := d.bucket.snapshot()
+			for i, index := range indexes {
+				restored := *d
+				restored.node, restored.kept = restoredFrom(d.node, backup.Target{Index: &index}).started(), kept[i]
+				maps.DeleteFunc(restored.kept, func(at place, _ string) bool { return at.offset < d.floors[at.Stream] })
+				restored.mustRead()
+				restored.limit("t1", evictAll)
+				restored.produce("t1", 0, 1)
+				restored.client.MustDo(t, "DELETE", "/broker/topics/t0", "")
+				restored.erase()
+				restored.Pass(40 * day)
+				restored.erase()
+				testkit.Must(t, restored.Stop())
+				if !maps.EqualFunc(files, d.bucket.snapshot(), slices.Equal) {
+					t.Fatalf("the copy of index %d has changed the store", index)
+				}
 			}
 		})
 	}
