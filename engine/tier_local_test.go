@@ -328,7 +328,8 @@ func TestASecondRepairUsesNoEntryThatTheFirstHasGivenUp(t *testing.T) {
 	}
 
 	w = evictingWorld(t, TierSettings{})
-	w.e.setManifest(1, &Manifest{Topic: 1, Name: "t", Folder: "new", First: 4, Next: 4, Ends: []TierEnd{{Mark{1, 25}, 8}}})
+	ends := []TierEnd{{Mark{1, 25}, 8}}
+	w.e.setManifest(1, &Manifest{Topic: 1, Name: "t", Folder: "new", First: 4, Next: 4, Ends: ends})
 	w.do(beginUpload(1, 4), finishUpload(1))
 	if m := second(w, false, 8); m.Folder != "new" {
 		t.Errorf("the files are looked for in %q", m.Folder)

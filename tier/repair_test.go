@@ -215,7 +215,8 @@ func (d *drill) topic(s record.Stream) *engine.Topic { return d.Broker().Engine(
 func (d *drill) write(s record.Stream) {
 	name, p := d.topic(s).Name(), int(s.Partition)
 	d.writes++
-	first, count, padding := d.next(name, p), 1+d.rng.IntN(4), fmt.Sprint(", write ", d.writes)
+	first, count := d.next(name, p), 1+d.rng.IntN(4)
+	padding := fmt.Sprint(", write ", d.writes)
 	d.produce(name, p, count, []byte(padding)...)
 	for _, offset := range span(first, first+uint64(count)) {
 		d.kept[place{s, offset}] = string(valueOf(p, offset)) + padding
@@ -371,12 +372,14 @@ func (d *drill) valuesInFiles() map[string]bool {
 // recover does what an operator would do after a repair, and then evicts all, so that only the files are left.
 func (d *drill) recover() {
 	for _, s := range d.streams {
-		if name := d.topic(s).Name(); d.topic(s).Partition(s.Partition).Floor() < d.floors[s] {
+		name := d.topic(s).Name()
+		if d.topic(s).Partition(s.Partition).Floor() < d.floors[s] {
 			d.deleteBefore(name, int(s.Partition), min(d.floors[s], d.next(name, int(s.Partition))))
 		}
 	}
 	for _, s := range d.streams {
-		if name := d.topic(s).Name(); s.Partition == 0 {
+		name := d.topic(s).Name()
+		if s.Partition == 0 {
 			d.resume(name)
 			d.perhapsPrune(name)
 			d.evict(name)
