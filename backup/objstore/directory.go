@@ -12,6 +12,7 @@ import (
 	"math"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"syscall"
 
 	"ayder/aof"
@@ -25,13 +26,14 @@ type directory struct {
 	root    string
 	files   func(own aof.FS, root string) aof.FS // see WithFS
 	workers workers
+	mounted *atomic.Bool // root has been seen to be a mount point
 }
 
 // WithFS returns a store that writes and removes its files on the file system that files returns for the store's
 // own and its directory. It is asked anew for each object. A bucket is returned as it is.
 func WithFS(s Store, files func(own aof.FS, dir string) aof.FS) Store {
 	if d, ok := s.(directory); ok {
-		return directory{d.fs, d.root, files, d.workers}
+		return directory{d.fs, d.root, files, d.workers, d.mounted}
 	}
 	return s
 }
@@ -46,11 +48,30 @@ func (d directory) path(name string) string { return filepath.Join(d.root, name)
 
 // explainMissing explains why a file or folder does not exist. It returns otherwise if the directory itself is there.
 func (d directory) explainMissing(otherwise error) error {
-	if _, err := d.fs.Stat(d.root); err != nil {
+	return cmp.Or(d.checkRoot(), otherwise)
+}
+
+// checkRoot also refuses the empty directory that unmounting leaves. What is written there would be hidden by the next
+// mount, and what is not found there has not been deleted.
+func (d directory) checkRoot() error {
+	root, err := d.fs.Stat(d.root)
+	if err != nil {
 		return fmt.Errorf("the directory must exist: %w", err)
 	}
-	return otherwise
+	if _, hasDevice := root.Sys().(*syscall.Stat_t); !hasDevice {
+		return nil
+	}
+	inside, insideErr := d.fs.Stat(d.root + "/.") // unlike the bare name, this has an automounter mount it
+	above, aboveErr := d.fs.Stat(d.root + "/..")
+	if insideErr == nil && aboveErr == nil && deviceOf(inside) != deviceOf(above) {
+		d.mounted.Store(true)
+	} else if d.mounted.Load() {
+		return unavailable(cmp.Or(insideErr, aboveErr, fmt.Errorf("%s is no longer mounted", d.root)))
+	}
+	return nil
 }
+
+func deviceOf(info fs.FileInfo) uint64 { return uint64(info.Sys().(*syscall.Stat_t).Dev) }
 
 // transientErrors are what a network mount reports while its server is away, and a machine that is short of something.
 // EIO is not among them, because it also stands for a bad block.
@@ -106,7 +127,7 @@ func (d directory) makeFolder(name string) error {
 	if _, err := d.fs.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if _, err := d.fs.Stat(d.root); err != nil {
+	if err := d.checkRoot(); err != nil {
 		return err
 	}
 	if err := d.fs.MakeDir(path); err != nil {

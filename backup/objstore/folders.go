@@ -15,8 +15,7 @@ func isNested(name string) bool { return strings.Count(name, "/") > 1 }
 // died before the sync.
 func (d directory) makeFolders(folder string) error {
 	if folder == path.Dir(folder) {
-		_, err := d.fs.Stat(d.root)
-		return err
+		return d.checkRoot()
 	}
 	if err := d.makeFolders(path.Dir(folder)); err != nil {
 		return err

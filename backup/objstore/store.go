@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 
 	"ayder/aof"
 )
@@ -92,5 +93,6 @@ func Open(fsys aof.FS, l Location) (Store, error) {
 	case strings.Contains(l.URL, "://"):
 		return nil, fmt.Errorf("%q is neither s3://BUCKET/PREFIX nor a directory", l.URL)
 	}
-	return directory{fsys, l.URL, func(own aof.FS, _ string) aof.FS { return own }, newWorkers()}, nil
+	files := func(own aof.FS, _ string) aof.FS { return own }
+	return directory{fsys, l.URL, files, newWorkers(), new(atomic.Bool)}, nil
 }

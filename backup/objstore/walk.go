@@ -40,7 +40,12 @@ func (b *bucket) Walk(ctx context.Context, folder string, visit func(Object) err
 }
 
 func (d directory) Walk(ctx context.Context, folder string, visit func(Object) error) error {
-	return visitBatches(ctx, d, visit, func(send func([]Object) error) error { return d.walk(folder, "", send) })
+	return visitBatches(ctx, d, visit, func(send func([]Object) error) error {
+		if err := d.checkRoot(); err != nil { // so that the mount is known before the first write
+			return err
+		}
+		return d.walk(folder, "", send)
+	})
 }
 
 // walk skips what is deleted meanwhile. Links that form a cycle end in an error of Stat.
