@@ -42,7 +42,7 @@ func (m *Manifest) appendTo(b []byte) []byte {
 	for _, floor := range m.Local {
 		b = appendUvarints(b, floor.Offset, floor.Bytes)
 	}
-	b = append(b, flagIf(m.Pending != nil, 1))
+	b = append(appendUvarints(b, m.Scrubbed), flagIf(m.Deleting, 1), flagIf(m.Pending != nil, 1))
 	if m.Pending != nil {
 		b = m.Pending.appendTo(b)
 	}
@@ -57,6 +57,7 @@ func readManifest(d *codec.Reader, topic uint32) *Manifest {
 		Ends: readList(d, TopicPartitionsMax, readTierEnd), Notes: readList(d, TierNotesMax, readTierNote),
 		Gone: readByPartition(d), Erased: readByPartition(d),
 		Evicted: d.Uvarint(), Local: readList(d, TopicPartitionsMax, readLocalFloor),
+		Scrubbed: d.Uvarint(), Deleting: d.Bool(),
 	}
 	if d.Bool() {
 		m.Pending = readTierFile(d)

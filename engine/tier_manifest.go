@@ -33,6 +33,9 @@ type Manifest struct {
 
 	Evicted uint64 // the entries before this one were verified, and the log has let go of their messages
 	Local   []Mark // the local floors: below them, messages are only in files
+
+	Scrubbed uint64 // the last step of the scrub that is done, or 0
+	Deleting bool   // dead files may have been deleted although Gone does not cover them
 }
 
 // TierEnd is behind all that is uploaded of a partition.

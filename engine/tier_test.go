@@ -265,7 +265,7 @@ func TestTheLargestHeadFitsItsLimit(t *testing.T) {
 	m := Manifest{
 		1, text[:NameBytesMax], text, text, most, most, slices.Repeat([]TierEnd{end}, TopicPartitionsMax), f,
 		most, most, most, slices.Repeat([]TierNote{{most, offsets}}, TierNotesMax), offsets, offsets,
-		most, slices.Repeat([]Mark{end.Mark}, TopicPartitionsMax),
+		most, slices.Repeat([]Mark{end.Mark}, TopicPartitionsMax), most, true,
 	}
 	body := m.appendTo(nil)
 	if size := len(body) + len(f.entryIn(text)) + manifestOverheadBytes; size > ManifestBytesMax {
