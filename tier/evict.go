@@ -63,6 +63,9 @@ func (r *runner) evict(t *topic, m *engine.Manifest) error {
 	}
 	next, files, err := r.verifyDue(t, m, p)
 	if now, on := ruleOf(r.engine, source); files > 0 && on && now == rule { // which may have changed meanwhile
+		if m.First >= m.Evicted { // all that is evicted has just been read
+			next.Scrubbed = r.period(scrubStep)
+		}
 		if _, err := r.call.PutManifest(m.Topic, m, next, nil); err != nil {
 			return err
 		}

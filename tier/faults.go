@@ -13,7 +13,7 @@ import (
 
 const (
 	// The scrub reads each evicted file once in scrubSteps steps, which is 30 days. Its number says in which step, and
-	// steps count from 1970, so no restart puts it off. The count is prime, so the time of day varies.
+	// steps count from 1970. Those without a leader are made up for. The count is prime, so the time of day varies.
 	scrubStep  = time.Hour
 	scrubSteps = 719
 )
@@ -130,14 +130,15 @@ func (r *runner) scrub(t *topic, m *engine.Manifest) error {
 	}
 	now := r.period(scrubStep)
 	if t.scrubStep == 0 {
-		t.scrubStep = now + 1
+		t.scrubStep = min(cmp.Or(m.Scrubbed, now), now) + 1
 	}
 	for t.scrubStep = max(t.scrubStep, now+1-min(now, scrubSteps)); t.scrubStep <= now; t.scrubStep++ {
 		number := r.engine.SkipGaps(engine.ManifestStream(m.Topic), max(t.scrubNext, m.First))
 		number += (t.scrubStep%scrubSteps + scrubSteps - number%scrubSteps) % scrubSteps
-		if number >= m.Evicted {
-			t.scrubNext = 0
+		if number >= m.Evicted && t.scrubNext == 0 {
 			continue
+		} else if number >= m.Evicted {
+			return r.endScrubStep(t, m)
 		}
 		if err := r.prepareFolder(t, m); err != nil {
 			return err
@@ -150,5 +151,17 @@ func (r *runner) scrub(t *topic, m *engine.Manifest) error {
 		r.wakeIn(0)
 		break
 	}
+	return nil
+}
+
+// endScrubStep logs the progress, unless a file is damaged. No listing may show that, so the next leader must read it.
+func (r *runner) endScrubStep(t *topic, m *engine.Manifest) error {
+	if !slices.ContainsFunc(t.known().folder.lost, func(f fault) bool { return f.problem == FileDamaged }) {
+		if _, err := r.change(m, func(next *engine.Manifest) { next.Scrubbed = t.scrubStep }); err != nil {
+			return err
+		}
+	}
+	t.scrubStep, t.scrubNext = t.scrubStep+1, 0
+	r.wakeIn(0)
 	return nil
 }

@@ -99,6 +99,29 @@ func TestTheScrubReadsEachEvictedFileOnceAMonth(t *testing.T) {
 	}
 }
 
+func TestTheScrubMakesUpForTheTimeWithoutALeader(t *testing.T) {
+	n := start(t).evicted(3)
+	scrubbedAfter := func(downtime time.Duration) uint64 {
+		testkit.Must(t, n.Stop())
+		n.Pass(downtime)
+		n.started()
+		for range 4 { // a turn reads one file, or ends a step
+			n.settle()
+		}
+		return n.Tiers().Stats().Scrubbed
+	}
+	if got := [...]uint64{scrubbedAfter(0), scrubbedAfter(100 * day), scrubbedAfter(0)}; got != [...]uint64{0, 3, 0} {
+		t.Errorf("the starts have read %v files", got)
+	}
+
+	name := n.files("t")[1]
+	n.bucket.set(name, flipped(n.bucket.snapshot()[name]))
+	for _, downtime := range []time.Duration{30 * day, 0, 40 * day} {
+		scrubbedAfter(downtime)
+		n.awaitLost(1)
+	}
+}
+
 func TestEraseRewritesTheOnlyCopyFromItself(t *testing.T) {
 	n := start(t).evicted(2)
 	n.deleteBefore("t", 0, 13)
