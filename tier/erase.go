@@ -157,11 +157,6 @@ func (r *runner) beginErasure(t *topic, m *engine.Manifest) error {
 		}
 		return err
 	}
-	if t.known().folder.vanished && !t.deleting && !t.accepted {
-		e.left = reasonVanished
-		e.end(t)
-		return nil
-	}
 	rm, err := r.newRemoval(m, neededFloors(r.engine, m).uploaded(m))
 	if err == nil {
 		rm.erasure, t.removal = e, rm

@@ -35,7 +35,6 @@ type survey struct {
 	orphans      uint64 // files whose entries a repair has lost, and that alone hold some offsets
 	paused       string // why the folder is left alone until it is resumed
 	otherStore   bool   // files are the only copy and none of them is there; no resume changes that
-	vanished     bool   // none is needed and none is there, although their deletion is not logged
 }
 
 func (s survey) holdsOnlyKnown() bool { return s.unknownFiles == 0 && s.orphans == 0 }
@@ -111,10 +110,6 @@ func (r *runner) logSurvey(m *engine.Manifest, s survey) {
 	} else if len(s.missing) > 0 {
 		logger.Warn("files are missing from the tier store, or damaged; they are uploaded again",
 			"files", len(s.missing), "first", s.shown[min(len(s.lost), len(s.shown)):])
-	}
-	if s.vanished {
-		logger.Warn("the files of deleted messages are not in the tier store; " +
-			"unless their deletion was interrupted, they are in another store, where you must delete them yourself")
 	}
 	if s.unknownFiles > 0 {
 		logger.Warn("the tier store has files that the log does not know; queries see them until they are pruned",
@@ -256,11 +251,13 @@ func (l *listing) findFaults() error {
 	anyFound := func(is func(expected) bool) bool {
 		return slices.ContainsFunc(l.expected, func(e expected) bool { return e.found && is(e) })
 	}
-	if len(s.missing)+len(s.lost) > 0 && !anyFound(func(e expected) bool { return e.needed }) {
+	// Deleting dead files in another store would seem to work, and leave the real ones for ever.
+	vanished := !l.manifest.Deleting && !l.topic.accepted && !anyFound(func(expected) bool { return true }) &&
+		slices.ContainsFunc(l.expected, func(e expected) bool { return !e.gone })
+	if vanished || (len(s.missing)+len(s.lost) > 0 && !anyFound(func(e expected) bool { return e.needed })) {
 		s.paused = reasonElsewhere
 	}
 	s.otherStore = len(s.lost) > 0 && !anyFound(func(e expected) bool { return e.onlyCopy })
-	s.vanished = !anyFound(func(expected) bool { return true }) && s.paused == "" && l.manifest.Files > 0
 	return l.describeFaults(l.manifest, s)
 }
 

@@ -1,6 +1,7 @@
 package tier_test
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"path"
@@ -176,13 +177,39 @@ func TestARepairsGapsArePassedOver(t *testing.T) {
 	}
 }
 
-// It cannot pause, because a leader that died between deleting and logging leaves the same picture.
-func TestErasingInAnotherStoreIsReported(t *testing.T) {
-	n := start(t).withFiles(2)
+func TestADeletedTopicIsNotForgottenInAnotherStore(t *testing.T) {
+	n := start(t, "--tier-keep-deleted=1h").withFiles(2)
+	n.client.MustDo(t, "DELETE", "/broker/topics/t", "")
+	n.settle()
+	before := n.bucket.snapshot()
 	for _, name := range n.files("t") {
 		n.bucket.remove(name)
 	}
+	n.restart()
+	n.Pass(time.Hour)
+	n.settle()
+	if st := n.Tiers().Glance(n.Broker())[0]; !st.Deleted || st.State != tier.StatePaused {
+		t.Fatalf("%+v", st)
+	}
+	for name, data := range before {
+		n.bucket.set(name, data)
+	}
+	n.restart()
+	n.awaitHolds("t", nil)
+}
+
+func TestAnInterruptedDeletionDoesNotLookLikeAnotherStore(t *testing.T) {
+	n := start(t, "--tier-keep-deleted=0").withFiles(1)
+	n.bucket.intercept(func(ctx context.Context, verb, name string, do func() error) error {
+		err := do()
+		if verb != "delete" {
+			return err
+		}
+		return frozen(ctx, verb, name, do)
+	})
 	n.client.MustDo(t, "DELETE", "/broker/topics/t", "")
-	n.erase()
-	n.mustHaveLogged("they are in another store")
+	n.awaitHolds("t", nil)
+	n.bucket.intercept(nil)
+	n.restart()
+	testkit.Eventually(t, "it is forgotten", func() bool { return n.Tiers().Glance(n.Broker()) == nil })
 }

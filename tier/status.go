@@ -27,8 +27,6 @@ const (
 		"once no other server uses them, run ayder topic tier TOPIC --resume. Before you prune: " + warningOriginal
 	warningOriginal = "unknown files may be the only copy of messages that the original server has evicted"
 
-	reasonVanished = "none of them is in this store: check that --tier-to is where they were uploaded, or if they " +
-		"are deleted already, run ayder topic tier TOPIC --resume"
 	reasonElsewhere = "none of its files is in the store: check that --tier-to is the same place on every node, " +
 		"and run ayder topic tier TOPIC --resume, which uploads what the log still has"
 )

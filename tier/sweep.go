@@ -42,6 +42,11 @@ func (r *runner) sweep(t *topic, m *engine.Manifest) (err error) {
 	if err := r.prepareFolder(t, m); err != nil {
 		return err
 	}
+	if !m.Deleting && t.removal.next < t.removal.end {
+		if m, err = r.change(m, func(next *engine.Manifest) { next.Deleting = true }); err != nil {
+			return err
+		}
+	}
 	if err := r.removeSome(t, m); err != nil {
 		return err
 	}
@@ -118,7 +123,6 @@ func (r *runner) removeSome(t *topic, m *engine.Manifest) (err error) {
 			return true, nil
 		}
 		if !floors(m.Gone).cover(f) {
-			t.deleting = t.deleting || !t.known().folder.vanished
 			if err := r.delete(m, f.Name); err != nil {
 				return false, err
 			}
@@ -143,6 +147,7 @@ func (r *runner) logRemoval(t *topic, m *engine.Manifest) error {
 	t.removal = nil // if the command's outcome is unknown, its files must not be counted twice
 	_, err := r.change(m, func(next *engine.Manifest) {
 		next.Gone, next.First = rm.floors.raisedTo(m.Gone), rm.first
+		next.Deleting = false
 		next.Files -= min(rm.files, m.Files)
 		next.Bytes -= min(rm.bytes, m.Bytes)
 		next.Notes = slices.DeleteFunc(slices.Clone(m.Notes), func(note engine.TierNote) bool {

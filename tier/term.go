@@ -40,7 +40,6 @@ type topic struct {
 	retryAt  time.Duration     // by Service.steady, after a failure
 	listed   bool              // in this term
 	listedAt uint64            // by StampMs
-	deleting bool              // this term has found its files, and has begun to delete some
 	accepted bool              // it was resumed in this term, whatever is in its folder
 	verified map[uint64]uint64 // the sizes of the files that it has read or rewritten, by number
 	removal  *removal          // under way
