@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -226,6 +227,26 @@ func TestACopyDoesNotPruneWhatItsOriginalHasEvicted(t *testing.T) {
 	if files := n.prune("t"); len(files) != 1 {
 		t.Errorf("pruned %v", files)
 	}
+}
+
+func TestACopyDoesNotEraseWhatItsOriginalHasEvicted(t *testing.T) {
+	original := start(t).evicted(2)
+	n := copyOf(original).started()
+	n.produce("t", 0, 10)
+	n.awaitLocalOffset(30)
+	original.started().resume("t")
+	original.produce("t", 0, 10)
+	original.awaitLocalOffset(30)
+	before := n.bucket.snapshot()
+	n.deleteBefore("t", 0, 15)
+	kept := n.erase()
+	if !strings.Contains(kept, "another server") || !maps.EqualFunc(before, n.bucket.snapshot(), bytes.Equal) {
+		t.Fatalf("%v: %s", n.files("t"), kept)
+	}
+	n.resume("t")
+	n.prune("t")
+	n.erase()
+	n.awaitHolds("t", span(15, 30))
 }
 
 func TestACopyOfADataDirectoryIsPaused(t *testing.T) {

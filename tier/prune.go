@@ -17,8 +17,9 @@ const pruneWaitMax = 20 * time.Second
 var errMayBeLost = errors.New("nothing is pruned while the only copy of some messages cannot be read, " +
 	"because an unknown file may have them: put the lost files back, or delete their messages")
 
-var errSecondWriter = errors.New("another server with a copy of this log has written to its folder: once none uses " +
-	"those files, run ayder topic tier TOPIC --resume, and prune again. Before you do: " + warningOriginal)
+var errSecondWriter = errors.New("another server with a copy of this log has written to its folder, so nothing there " +
+	"is deleted: once no other uses those files, run ayder topic tier TOPIC --resume. Before you prune: " +
+	warningOriginal)
 
 // pruning is a call of Prune for one topic. Its results are set before done is closed.
 type pruning struct {

@@ -43,6 +43,9 @@ func (r *runner) sweep(t *topic, m *engine.Manifest) (err error) {
 		return err
 	}
 	if !m.Deleting && t.removal.next < t.removal.end {
+		if err := r.checkOnlyWriter(t, m, t.known().folder.unknown); err != nil {
+			return err
+		}
 		if m, err = r.change(m, func(next *engine.Manifest) { next.Deleting = true }); err != nil {
 			return err
 		}
