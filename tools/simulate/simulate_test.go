@@ -53,6 +53,19 @@ func TestAPlantedFaultChangesOnlyTheOverlay(t *testing.T) {
 	}
 }
 
+func TestEveryPlantedFaultStillApplies(t *testing.T) {
+	const root = "../.."
+	names, err := plantNames(root, "")
+	if err != nil || len(names) == 0 {
+		t.Fatal(names, err)
+	}
+	for _, name := range names {
+		if err := (overlay{}).plant(root, name); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 func TestAFailureIsRepeatedWithWhatDecidesIt(t *testing.T) {
 	o, err := parse(flag.NewFlagSet("", flag.ContinueOnError),
 		strings.Fields("-nodes 3 -seeds 5-9 -table -faults kill,cut"))
