@@ -3,6 +3,7 @@ package integration
 import (
 	"bytes"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -13,18 +14,29 @@ import (
 	"ayder/test/testkit/tenant"
 )
 
+// noiseSlab is a large message. A full disk cannot make room by compressing it.
+func noiseSlab(number int) []byte {
+	slab := make([]byte, len(tenant.Slab))
+	_, _ = rand.NewChaCha8([32]byte{byte(number)}).Read(slab)
+	return slab
+}
+
 // The topic never reaches its limit, and the leader's own disk gives it no reason to evict.
 func TestEvictionEmptiesTheFullDiskOfAFollower(t *testing.T) {
 	testkit.Slow(t)
 	testkit.Bulky(t)
 	o := notForwarding
-	o.Args = slices.Concat(o.Args, tierArgs)
+	o.Args = slices.Concat(o.Args, tierArgs, []string{"--compress-after=off"})
 	c, u := startOnDisksWith(t, o, noLimit, noLimit, nodeDisk)
 	testkit.Eventually(t, "the rule is taken", func() bool {
 		rule := []byte(`{"upload_ms":1000,"local_bytes":1000000000}`)
 		return testkit.Succeeded(c.Ask(c.Leader(), "PUT", "/broker/topics/a*/tier", rule)) == nil
 	})
-	overfill(u, nodeDisk)
+	for i := range nodeDisk / len(tenant.Slab) {
+		testkit.Eventually(t, "the majority takes two messages", func() bool {
+			return u.Write("/broker/topics/a/produce?partition=0", noiseSlab(i)) && u.Keep()
+		})
+	}
 	small, last := c.Nodes[2], fmt.Sprint("/broker/consume/kept/g/0?offset=", len(u.Kept)-1)
 	testkit.Eventually(t, "the follower has caught up, and has room", func() bool {
 		c.Pass(time.Second)
@@ -53,7 +65,7 @@ func TestATopicMovesToADiskThatIsSmallerThanItself(t *testing.T) {
 	const disk, messages = 32 << 20, 45
 	c := old.Connect(t)
 	for i := range messages {
-		c.MustProduce(t, "t", 0, testkit.Counted(i, len(tenant.Slab)))
+		c.MustProduce(t, "t", 0, noiseSlab(i))
 	}
 	from.commit("t", "g", 0)
 
@@ -69,7 +81,7 @@ func TestATopicMovesToADiskThatIsSmallerThanItself(t *testing.T) {
 	})
 	next := 0
 	_, err := s.Connect(t).Each("u", 0, 0, func(m *testkit.Message) error {
-		if !bytes.Equal(m.ValueB64, testkit.Counted(next, len(tenant.Slab))) {
+		if !bytes.Equal(m.ValueB64, noiseSlab(next)) {
 			return fmt.Errorf("offset %d is %.30q", next, m.ValueB64)
 		}
 		next++
