@@ -55,7 +55,7 @@ def check_rows(file: Path) -> None:
     select = ", ".join(f'epoch_ms("{c}")' if TYPES[c][0] == TIME else f'"{c}"' for c in COMPARED)
     same(f"DuckDB, {file.name}", plain(db.sql(f"SELECT {select} FROM '{file}'").fetchall()), want)
     for i, c in enumerate(COMPARED):  # wrong statistics would hide rows
-        nulls = db.sql(f"""SELECT count(*) FROM '{file}' WHERE "{c}" IS NULL""").fetchone()
+        nulls = db.sql(f"""SELECT count(*) FROM '{file}' WHERE "{c}" IS NULL""").fetchall()[0]
         assert nulls == (sum(row[i] is None for row in want),), (file.name, c, nulls)
 
     table = pq.read_table(file)
