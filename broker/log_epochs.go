@@ -193,11 +193,18 @@ type ownEpoch struct {
 // A single node logs the epoch with that write, so a start without writes leaves the log as it was. Followers and
 // Kafka's clients know only of logged epochs, and must hear at once of a new leader or a restore.
 func (b *Broker) beginEpoch(afterMs uint64) {
+	e := &ownEpoch{LogEpoch: b.nextEpoch(afterMs, b.clock.now(), b.clock.wall())}
+	e.wanted.Store(b.options.Cluster != nil || e.RestoredMs != 0)
+	b.epoch.Store(e)
+	b.wakeOwners()
+}
+
+func (b *Broker) nextEpoch(afterMs, nowMs, wallMs uint64) LogEpoch {
 	var random [EpochIDBytes]byte
 	rand.Read(random[:])
 	epoch := LogEpoch{
 		ID: base64.RawURLEncoding.EncodeToString(random[:])[:EpochIDBytes], AfterMs: afterMs, AfterIndex: b.Applied(),
-		BeganMs: max(b.clock.now(), afterMs+1),
+		BeganMs: max(nowMs, afterMs+1),
 	}
 	epoch.StreamsFrom = b.Engine().StreamsEnd()
 	epoch.Compress = b.Engine().Unused()
@@ -205,10 +212,27 @@ func (b *Broker) beginEpoch(afterMs uint64) {
 		epoch.AfterIndex, epoch.AfterMs = end.Index, min(afterMs, end.TimeMs)
 		epoch.RestoredMs = epoch.BeganMs
 	}
-	e := &ownEpoch{LogEpoch: epoch.following(b.NumberedEpochs(), b.clock.wall())}
-	e.wanted.Store(b.options.Cluster != nil || e.RestoredMs != 0)
-	b.epoch.Store(e)
-	b.wakeOwners()
+	return epoch.following(b.NumberedEpochs(), wallMs)
+}
+
+// FoundingBatch returns the epoch that begins a branch, if a cluster is about to be founded on a restored log with
+// tiered files, or else nil. Only the founder knows of the restore. If it left the epoch to its first term, another
+// node could lead before that is logged, and would change the files of the original. The loops must not run yet.
+func (b *Broker) FoundingBatch() *record.Batch {
+	tiered := false
+	for range b.Engine().Manifests() {
+		tiered = true
+	}
+	wallMs := uint64(max(b.options.Clock.Now().UnixMilli(), 1)) // b.clock would ask the cluster
+	e := b.nextEpoch(b.Engine().Shard(0).TimeMs(), wallMs, wallMs)
+	if !tiered || e.RestoredMs == 0 {
+		return nil
+	}
+	e.Compress = b.loggedEpochs().compressByDefault()
+	batch := record.NewBatch()
+	batch.TimeMs = max(e.BeganMs, b.options.RestoredTo.TimeMs+1)
+	b.defineEpochs(batch, withEpoch(b.loggedEpochs().all, e))
+	return batch
 }
 
 // noEpochFollows reports that the last logged epoch began before a restore. There may be frames since then, because a
@@ -299,11 +323,16 @@ func (l *Loop) addEpoch(to *record.Batch) {
 	if endsWith(before, e) { // it was logged without a number
 		before = before[:len(before)-1]
 	}
-	body, _ := json.Marshal(withEpoch(before, entry)) // It has only texts and numbers.
 	b.clock.passBeyond(e.AfterMs)
 	b.clock.advance(to)
+	b.defineEpochs(to, withEpoch(before, entry))
+}
+
+func (b *Broker) defineEpochs(to *record.Batch, all []LogEpoch) {
+	body, _ := json.Marshal(all) // It has only texts and numbers.
 	open := func(int) (*record.Batch, error) { return to, nil }
-	_, _ = l.shard.Catalogue().Define(open, &engine.Definition{Kind: SiteKind, Name: engine.EpochsName, Body: body})
+	catalogue := b.Engine().Shard(engine.CatalogueShard).Catalogue()
+	_, _ = catalogue.Define(open, &engine.Definition{Kind: SiteKind, Name: engine.EpochsName, Body: body})
 }
 
 // LogEpochs returns the latest epochs, with the present one last. It returns none on a follower, or while that cannot

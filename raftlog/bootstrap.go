@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ayder/aof"
+	"ayder/internal/record"
 	"ayder/raftlog/internal/transport"
 )
 
@@ -61,8 +62,12 @@ func (b *bootstrapper) bootstrap(fresh bool) error {
 		return err
 	}
 	term = max(term, 1)
-	entry := &raft.Log{Index: index + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c)}
-	if err := b.store.StoreLogs([]*raft.Log{entry}); err != nil {
+	entries := b.foundingCommands(index+1, term)
+	entry := &raft.Log{
+		Index: index + 1 + uint64(len(entries)), Term: term, Type: raft.LogConfiguration,
+		Data: raft.EncodeConfiguration(c),
+	}
+	if err := b.store.StoreLogs(append(entries, entry)); err != nil {
 		return err
 	}
 	if !b.thread.WaitDurable(entry.Index) {
@@ -76,6 +81,19 @@ func (b *bootstrapper) bootstrap(fresh bool) error {
 		s.FoundedEmpty = index == 0
 		s.Configurations = nil // the entry is in the log, after what is applied
 	})
+}
+
+// foundingCommands returns the entry of Options.FoundingBatch, if there is one.
+func (b *bootstrapper) foundingCommands(index, term uint64) []*raft.Log {
+	if b.o.FoundingBatch == nil {
+		return nil
+	}
+	batch := b.o.FoundingBatch()
+	if batch == nil {
+		return nil
+	}
+	frame := batch.Seal(record.Header{Index: index, Term: term}, 0)
+	return []*raft.Log{{Index: index, Term: term, Type: raft.LogCommand, Data: frame}}
 }
 
 // probePeers asks the nodes of the configuration, before this one founds their cluster, whether they belong to one. An

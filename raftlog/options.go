@@ -39,6 +39,9 @@ type Options struct {
 	Recovery *Recovery
 	// Bootstrap makes this node found the cluster of Peers if it belongs to none yet.
 	Bootstrap bool
+	// FoundingBatch is called once Recovery has passed on the whole log that a cluster is founded on. What it returns
+	// goes before the first configuration, so every leader has it. It may be nil, or return nil.
+	FoundingBatch func() *record.Batch
 
 	Listener net.Listener
 	Dial     func(ctx context.Context, addr string) (net.Conn, error)

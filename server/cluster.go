@@ -57,7 +57,7 @@ func (cl *cluster) start(st *store, b *broker.Broker, backend string) error {
 	}
 	cl.Node, err = raftlog.Start(raftlog.Options{
 		Log: st.log, FS: cl.o.FS, Dir: c.DataDir, NodeID: h.NodeID, Peers: peers, Recovery: cl.recovery,
-		Bootstrap: h.BootstrapLeader, Listener: listener, Dial: dial,
+		Bootstrap: h.BootstrapLeader, FoundingBatch: b.FoundingBatch, Listener: listener, Dial: dial,
 		Ring:      backend == netpoll.BackendUring && cl.o.FS == aof.OS(),
 		Heartbeat: c.RaftHeartbeat, Election: c.RaftElection, Lease: c.RaftLease, CommitTimeout: c.RaftCommitTimeout,
 		PriorityHold: c.RaftPriorityHold, SerialSync: c.RaftLeaderSync == "serial", Window: cl.window,

@@ -34,6 +34,9 @@ func TestARestoreIsRememberedThroughAFullDisk(t *testing.T) {
 	if !n.Broker().EpochIsDue() {
 		t.Fatal("the disk had room for the epoch")
 	}
+	if st := n.status("t"); st.State != tier.StatePaused || n.Tiers().Stats().Requests > 0 {
+		t.Fatalf("%+v after %+v", st, n.Tiers().Stats())
+	}
 	testkit.Must(t, n.Kill())
 	n.Disk().SetSpace(1 << 30)
 	if st := n.started().status("t"); st.State != tier.StatePaused {

@@ -5,11 +5,13 @@ import (
 	"testing"
 	"time"
 
+	"ayder/backup"
 	"ayder/backup/objstore"
 	"ayder/engine"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 	"ayder/test/testkit/cluster"
+	"ayder/tier"
 )
 
 // startCluster starts three nodes that share a bucket. The first one leads.
@@ -92,4 +94,33 @@ func TestOnlyAMajoritysStoreBecomesTheOnlyCopy(t *testing.T) {
 	if problem := alone.Tiers().StoreProblem(); !strings.Contains(problem, "--tier-to") {
 		t.Errorf("the problem is %q", problem)
 	}
+}
+
+// Only the founder has restored.to, and its disk has no room for the epoch of its first term.
+func TestAClusterThatIsFoundedOnABackupIsPausedWhoeverLeads(t *testing.T) {
+	original := start(t, "--backup-to="+servertest.BackupDir).withFiles(2)
+	testkit.Must(t, original.Stop())
+	args := []string{"--tier-to=" + servertest.TierDir, cluster.IgnorePriorities}
+	c := servertest.NewCluster(t, 3, servertest.Options{Args: args})
+	founder, other := c.Machine(c.Nodes[0]), c.Machine(c.Nodes[1])
+	founder.SetTierStore(func() objstore.Store { return original.bucket })
+	founder.SetDisk(restoredFrom(original, backup.Target{}).Disk())
+	founder.Disk().SetSpace(1 << 20)
+	c.Start(c.Nodes...)
+	c.Lead(c.Nodes[1])
+	n := &node{other, t, original.bucket, other.Connect(t)}
+	n.produce("t", 0, 10)
+	if st := n.status("t"); st.State != tier.StatePaused {
+		t.Fatalf("%+v", st)
+	}
+	n.resume("t")
+	n.awaitHolds("t", span(0, 30))
+
+	c.Stop(c.Nodes[0])
+	founder.Disk().SetSpace(1 << 30)
+	c.Start(c.Nodes[0])
+	c.Lead(c.Nodes[0])
+	n = &node{founder, t, original.bucket, founder.Connect(t)}
+	n.produce("t", 0, 10)
+	n.awaitHolds("t", span(0, 40))
 }
