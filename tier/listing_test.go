@@ -213,3 +213,30 @@ func TestAnInterruptedDeletionDoesNotLookLikeAnotherStore(t *testing.T) {
 	n.restart()
 	testkit.Eventually(t, "it is forgotten", func() bool { return n.Tiers().Glance(n.Broker()) == nil })
 }
+
+func TestAnInterruptedErasureOutlastsTheRemovalOfAnOlderNote(t *testing.T) {
+	n := start(t, "--tier-keep-deleted=1h").withFiles(2)
+	n.deleteBefore("t", 0, 10)
+	n.settle()
+	n.Pass(30 * time.Minute)
+	n.deleteBefore("t", 0, 20)
+	n.settle()
+	last := n.files("t")[1]
+	n.bucket.intercept(func(ctx context.Context, verb, name string, do func() error) error {
+		err := do()
+		if verb != "delete" || name != last {
+			return err
+		}
+		return frozen(ctx, verb, name, do)
+	})
+	n.Tiers().BeginErasing()
+	n.awaitHolds("t", nil)
+	testkit.Must(t, n.Kill())
+	n.bucket.intercept(nil)
+	n.started().Pass(40 * time.Minute)
+	testkit.Eventually(t, "the first file is gone", func() bool { return n.manifest("t").First == 1 })
+	n.restart()
+	n.produce("t", 0, 10)
+	n.settle()
+	n.mustHold("t", span(20, 30))
+}

@@ -20,6 +20,7 @@ const (
 type removal struct {
 	floors  floors
 	erasure *erasure // nil for a note
+	follows bool     // one that was interrupted, and may have deleted more
 
 	next, end    uint64 // the entries that are left to look at
 	first        uint64 // the entries before this one are no longer needed
@@ -101,7 +102,7 @@ func (r *runner) dueNote(m *engine.Manifest) (below floors, due bool) {
 func (r *runner) newRemoval(m *engine.Manifest, below floors) (*removal, error) {
 	// Gone is above what is needed if a repair has lost a floor.
 	below = below.raisedTo(m.Gone).loweredTo(neededFloors(r.engine, m).uploaded(m))
-	rm := &removal{floors: below, next: m.First, end: m.Next, first: m.First}
+	rm := &removal{floors: below, follows: m.Deleting, next: m.First, end: m.Next, first: m.First}
 	untouched, err := entries{r.call, m}.search(rm.floors.precede)
 	if err != nil {
 		return nil, err
@@ -148,9 +149,10 @@ func (r *runner) removeSome(t *topic, m *engine.Manifest) (err error) {
 func (r *runner) logRemoval(t *topic, m *engine.Manifest) error {
 	rm := t.removal
 	t.removal = nil // if the command's outcome is unknown, its files must not be counted twice
+	allDead := !endFloors(m).exceed(neededFloors(r.engine, m))
 	_, err := r.change(m, func(next *engine.Manifest) {
 		next.Gone, next.First = rm.floors.raisedTo(m.Gone), rm.first
-		next.Deleting = false
+		next.Deleting = rm.follows && allDead && endFloors(m).exceed(next.Gone) // an erasure may have left no file
 		next.Files -= min(rm.files, m.Files)
 		next.Bytes -= min(rm.bytes, m.Bytes)
 		next.Notes = slices.DeleteFunc(slices.Clone(m.Notes), func(note engine.TierNote) bool {
