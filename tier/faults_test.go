@@ -249,6 +249,25 @@ func TestACopyDoesNotEraseWhatItsOriginalHasEvicted(t *testing.T) {
 	n.awaitHolds("t", span(15, 30))
 }
 
+// So it is for a moment after each start and each election.
+func TestAResumeCountsAlthoughNoRunnerHasBegun(t *testing.T) {
+	original := start(t).withFiles(1)
+	n := copyOf(original)
+	original.started().produce("t", 0, 10)
+	original.awaitUploaded("t")
+	_, _, err := n.started().call().Define(tier.Kind, tier.Kind, func(*engine.Definition) (*engine.Definition, error) {
+		return nil, nil
+	})
+	testkit.Must(t, err)
+	n.restart()
+	n.resume("t")
+	n.produce("t", 0, 10)
+	n.settle()
+	if st := n.status("t"); st.State != tier.StateRunning || st.LagMessages > 0 {
+		t.Errorf("%+v", st)
+	}
+}
+
 func TestACopyOfADataDirectoryIsPaused(t *testing.T) {
 	original := start(t, "--tier-keep-deleted=0").withFiles(2)
 	n := copyOf(original, "--tier-keep-deleted=0")

@@ -88,14 +88,16 @@ func (r *runner) list(t *topic, m *engine.Manifest) error {
 	}
 	slices.Sort(l.survey.unknown)
 	found := l.survey
-	if was.resumed {
-		found.paused = ""
-	}
 	if len(found.lost) > 0 {
 		r.period(listLostEvery)
 	}
 	t.listed, t.listedAt = true, now
-	t.learn(func(f *facts) { f.folder, f.resumed = found, f.resumed && !was.resumed })
+	t.learn(func(f *facts) {
+		if f.resumed { // before the listing, or during it
+			found.paused = ""
+		}
+		f.folder, f.resumed = found, f.resumed && !was.resumed
+	})
 	r.logSurvey(m, found)
 	return l.showMembers()
 }

@@ -11,9 +11,6 @@ import (
 	"ayder/tier/parquetfile"
 )
 
-// pruneWaitMax is how long a call waits for the runner, which may be busy with a store that does not answer.
-const pruneWaitMax = 20 * time.Second
-
 var errMayBeLost = errors.New("nothing is pruned while the only copy of some messages cannot be read, " +
 	"because an unknown file may have them: put the lost files back, or delete their messages")
 
@@ -66,18 +63,17 @@ func (s *Service) PruneWarning(c *broker.Call, _ string) string {
 }
 
 func (s *Service) awaitPruning(c *broker.Call, p *pruning) error {
-	errBusy := problem.TierUnavailable.With("the leader is not ready, or is waiting for the store; try again")
 	tm := s.term.Load()
 	if tm == nil {
 		return errBusy
 	}
 	select {
 	case tm.prunings <- p:
-	case <-tm.ended:
+	case <-tm.ctx.Done():
 		return errBusy
 	case <-c.Cancelled():
 		return errBusy
-	case <-time.After(pruneWaitMax):
+	case <-time.After(runnerWaitMax):
 		return errBusy
 	}
 	select {

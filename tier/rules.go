@@ -90,29 +90,31 @@ func beginAtFloors(c *broker.Call, t *engine.Topic, withFolder bool) error {
 // folders, and uploads again what is missing there and still in the log.
 func (s *Service) Resume(c *broker.Call, topicOrGlob string) (topics int, err error) {
 	all, err := s.manifestsOf(c, topicOrGlob)
+	if err != nil || len(all) == 0 {
+		return 0, err
+	}
+	if err := prepare(c, nil, false); err != nil { // a repair may have lost the runner's definition
+		return 0, err
+	}
+	tm, err := s.awaitTerm(c)
 	if err != nil {
 		return 0, err
 	}
 	for _, m := range all {
-		paused := forked(c.Broker(), m) || s.term.Load().factsOf(m).folder.paused != ""
-		if err := s.resume(c, m); err != nil {
+		paused := forked(c.Broker(), m) || tm.factsOf(m).folder.paused != ""
+		if err := tm.resume(c, m); err != nil {
 			return topics, err
 		}
 		if paused {
 			topics++
 		}
 	}
-	if len(all) > 0 { // a repair may have lost the runner's definition
-		err = prepare(c, nil, false)
-	}
-	return topics, err
+	return topics, nil
 }
 
-func (s *Service) resume(c *broker.Call, m *engine.Manifest) error {
-	if tm := s.term.Load(); tm != nil {
-		tm.topic(m).learn(func(f *facts) { f.resumed, f.folder.paused = true, "" })
-		defer tm.work.Ring()
-	}
+func (tm *term) resume(c *broker.Call, m *engine.Manifest) error {
+	tm.topic(m).learn(func(f *facts) { f.resumed, f.folder.paused = true, "" })
+	defer tm.work.Ring()
 	return untilSettled(func() error {
 		m := c.Engine.Manifest(m.Topic)
 		if m == nil || !forked(c.Broker(), m) {
@@ -127,7 +129,7 @@ func (s *Service) resume(c *broker.Call, m *engine.Manifest) error {
 
 // resumeAfterTakeOver resumes the topics that were running when the backup was made. One that an earlier restore had
 // paused stays so: its owner is not the server that has given way.
-func (s *Service) resumeAfterTakeOver(c *broker.Call) error {
+func (s *Service) resumeAfterTakeOver(c *broker.Call, tm *term) error {
 	if !s.options.TookOver {
 		return nil
 	}
@@ -139,7 +141,7 @@ func (s *Service) resumeAfterTakeOver(c *broker.Call) error {
 	}
 	for m := range c.Engine.Manifests() {
 		if m.Branch == former && m.Branch != "" && forked(b, m) { // a repair's new head has no branch
-			if err := s.resume(c, m); err != nil {
+			if err := tm.resume(c, m); err != nil {
 				return err
 			}
 		}

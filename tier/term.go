@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"context"
 	"maps"
 	"runtime"
 	"sync"
@@ -8,16 +9,25 @@ import (
 	"time"
 
 	"ayder/broker"
+	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/backoff"
 	"ayder/internal/clock"
 )
 
+const (
+	// runnerWaitMax is how long a call waits for the runner, which may be busy with a store that does not answer.
+	runnerWaitMax    = 20 * time.Second
+	termPollInterval = 5 * time.Millisecond
+)
+
+var errBusy = problem.TierUnavailable.With("the leader is not ready, or is waiting for the store; try again")
+
 // term is what a leader knows beyond the log. The next leader finds all of it out again.
 type term struct {
 	work     clock.Alarm   // has the runner make a round
 	prunings chan *pruning // for the runner
-	ended    <-chan struct{}
+	ctx      context.Context
 
 	dueAt      atomic.Int64           // by Service.steady: when the runner has work even if nothing is written
 	erasures   atomic.Uint64          // that were asked for
@@ -75,11 +85,11 @@ func (s *Service) Run(r *broker.Runner) error {
 		return err
 	}
 	tm := &term{
-		work: clock.NewAlarm(), prunings: make(chan *pruning), ended: r.Context().Done(), topics: map[uint32]*topic{},
+		work: clock.NewAlarm(), prunings: make(chan *pruning), ctx: r.Context(), topics: map[uint32]*topic{},
 	}
 	s.term.Store(tm)
 	defer s.term.Store(nil)
-	if err := s.resumeAfterTakeOver(r.Call); err != nil {
+	if err := s.resumeAfterTakeOver(r.Call, tm); err != nil {
 		return err
 	}
 	var wg sync.WaitGroup
@@ -95,6 +105,25 @@ func (s *Service) Run(r *broker.Runner) error {
 	}
 	s.watch(r.Context(), tm, r.Broker())
 	return nil
+}
+
+// awaitTerm waits for Run, which begins a moment after this node has begun to lead.
+func (s *Service) awaitTerm(c *broker.Call) (tm *term, err error) {
+	c.YieldTurn(func() {
+		for giveUp := time.After(runnerWaitMax); err == nil; {
+			if tm = s.term.Load(); tm != nil && tm.ctx.Err() == nil {
+				return
+			}
+			select {
+			case <-time.After(termPollInterval):
+			case <-c.Cancelled():
+				err = errBusy
+			case <-giveUp:
+				err = errBusy
+			}
+		}
+	})
+	return tm, err
 }
 
 // topic returns what is known of a manifest, which at first is nothing.
