@@ -67,6 +67,7 @@ func DescribeMove(r *Request) (any, error) {
 		Settings movedSettings    `json:"settings"`
 		Queues   []movedQueue     `json:"queues,omitempty"`
 		Stays    []string         `json:"stays,omitempty"`
+		Tiered   bool             `json:"tiered,omitempty"` // by name, or it still has files
 	}
 	t, err := r.Topic(r.Path["topic"])
 	switch {
@@ -83,6 +84,9 @@ func DescribeMove(r *Request) (any, error) {
 	}
 	a := answer{Source: link.Source{Site: site, Topic: t.ID()}, Move: broker.MoveOf(t.Configs())}
 	a.Settings = movedSettingsOf(r.Engine, t)
+	rule, found := r.Engine.TierRuleOf(t)
+	m := r.Engine.Manifest(t.ID())
+	a.Tiered = (found && !rule.Off && rule.Glob == "") || (m != nil && m.Files > 0)
 	for _, p := range broker.Partitions(t) {
 		s := p.Stats()
 		a.Ranges = append(a.Ranges, link.Range{Earliest: s.Floor, Next: s.Next})

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -89,5 +91,28 @@ func TestATopicMovesToADiskThatIsSmallerThanItself(t *testing.T) {
 	})
 	if err != nil || next != messages {
 		t.Errorf("the new topic has %d of %d messages: %v", next, messages, err)
+	}
+}
+
+func TestAMoveThatCannotEndInATieredCopyLeavesTheOldTopicOpen(t *testing.T) {
+	t.Parallel()
+	for name, setting := range map[string]string{"compacted": "--compact", "unfinished": "--retain=unfinished"} {
+		t.Run(name, func(t *testing.T) {
+			from, old := startMoveSite(t)
+			to, _ := startMoveSite(t, tierArgs...)
+			if out, code := clitest.Run(t, old.Addr, "", "topic", "create", "t", setting); code != 0 {
+				t.Fatal(out)
+			}
+			url := to.watched(func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+				if strings.HasSuffix(r.URL.Path, "/link-open") {
+					to.must("PUT", "/topics/u/tier", `{"local_ms":1000}`)
+				}
+				server.ServeHTTP(w, r)
+			})
+			from.move(5, "without tiering the copy", "t", "u", "--to-server", url)
+			from.must("POST", "/topics/t/produce?key=k", "v")
+			from.move(0, "", "t", "u", "--to-server", url, "--abort")
+			from.move(0, "", "t", "u", "--to-server", "http://"+to.addr())
+		})
 	}
 }

@@ -30,6 +30,7 @@ type moveState struct {
 	Settings json.RawMessage
 	Stays    []string
 	Queues   []moveQueue
+	Tiered   bool
 }
 
 func (e *moveTopic) path(call string) string { return "/broker/topics/" + segment(e.name) + call }
@@ -245,7 +246,21 @@ func (m *mover) checkWhileOpen() error {
 	if m.from.Move.To != "" {
 		return nil
 	}
-	return m.checkNothingStays()
+	return cmp.Or(m.checkTiering(), m.checkNothingStays())
+}
+
+// checkTiering foresees that the last step cannot give a tiered copy the old topic's settings.
+func (m *mover) checkTiering() error {
+	var settings struct {
+		Compaction *struct{}
+		Unfinished bool `json:"only_unfinished"`
+	}
+	err := decode(m.from.Settings, &settings)
+	if err != nil || !m.to.Tiered || (settings.Compaction == nil && !settings.Unfinished) {
+		return err
+	}
+	return conflictf("%s is tiered, so it cannot be compacted or retain unfinished jobs, as %s does: "+
+		"use --abort, and move the topic again without tiering the copy", m.destination, m.from.name)
 }
 
 // closeOld closes the old topic, unless something that would stay has come during the copy, which may take hours.
