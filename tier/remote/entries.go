@@ -31,8 +31,8 @@ func (p place) path() string { return p.folder + "/" + p.name }
 // oldFilesMax is how many files one call of locate skips one by one.
 const oldFilesMax = 1024
 
-// locate returns the file that has an offset, or else a higher offset below which all messages are older than sinceMs.
-// hint is the number of a file that is known not to be later, plus one; zero if there is none.
+// locate returns the file that has an offset, or else a higher offset below which all messages are older than sinceMs,
+// or deleted. hint is the number of a file that is known not to be later, plus one; zero if there is none.
 func (es *entries) locate(at position, sinceMs, hint uint64) (p place, skipTo uint64, _ error) {
 	n, offset := int(at.stream.Partition), at.offset
 	for range oldFilesMax {
@@ -54,6 +54,10 @@ func (es *entries) locate(at position, sinceMs, hint uint64) (p place, skipTo ui
 			break
 		}
 		if !listed {
+			// Only a pipeline's replay reads deleted messages, and a repair leaves no gaps for those that it loses.
+			if floor, _ := es.engine.FloorOf(at.stream); offset < floor {
+				return p, floor, nil
+			}
 			return p, 0, problem.Damaged.With(
 				"offset %d of partition %d was evicted, and no file of %s is listed for it",
 				offset, at.stream.Partition, at.folder)

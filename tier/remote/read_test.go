@@ -87,6 +87,28 @@ func TestWhatIsLackingIsDamageUntilItIsDeleted(t *testing.T) {
 	}
 }
 
+// deletedAndHeld is a state in which a pipeline needs the messages below the floor.
+type deletedAndHeld struct {
+	State
+	floor uint64
+}
+
+func (d deletedAndHeld) FloorOf(s record.Stream) (uint64, bool) {
+	if s == stream(0) {
+		return d.floor, true
+	}
+	return d.State.FloorOf(s)
+}
+
+func TestAReplayPassesDeletedMessagesWhoseEntryIsLost(t *testing.T) {
+	h := threeFiles(t)
+	h.gaps = map[record.Stream][]engine.Gap{engine.ManifestStream(1): {{First: 1, Next: 2}}}
+	h.on(small, func(_ *testing.T, n *node) {
+		n.entries.engine = deletedAndHeld{h, 200}
+		n.mustRead(0, 300, slices.Concat(span(0, 100), span(200, 300)))
+	})
+}
+
 func TestAFileThatIsPutBackIsNoLongerDamaged(t *testing.T) {
 	h := threeFiles(t)
 	delete(h.bucket.objects, h.paths[0])
