@@ -33,7 +33,7 @@ type miss struct {
 	lackedRoom   bool // is why it has failed
 }
 
-// fetch returns the pinned row group of a miss, or else an offset below which all messages are older than it wants.
+// fetch returns the pinned row group of a miss, or else an offset below which no message is for it.
 func (r *Reader) fetch(ctx context.Context, m *miss) (g *group, skipTo uint64, err error) {
 	var hint uint64
 	r.mu.Lock()
@@ -55,6 +55,9 @@ func (r *Reader) fetch(ctx context.Context, m *miss) (g *group, skipTo uint64, e
 		r.unpinFailed(g)
 		g, skipTo, err = r.fetchFrom(ctx, m, p)
 		again = isDamage(err) && g != nil && g.footer <= old
+	}
+	if errors.Is(err, errLacking) { // Whoever deletes up to the offsets that are named must lose no others.
+		p.next = skipTo
 	}
 	if err != nil {
 		r.unpinFailed(g)
@@ -114,7 +117,8 @@ func (r *Reader) requireFolder(ctx context.Context, folder string) error {
 	return nil
 }
 
-// fetchFrom is fetch from one footer. A row group that it returns is pinned, also with an error.
+// fetchFrom is fetch from one footer. A row group that it returns is pinned, also with an error. With
+// errLacking, skipTo is where the file goes on.
 func (r *Reader) fetchFrom(ctx context.Context, m *miss, p place) (g *group, skipTo uint64, _ error) {
 	f, err := r.awaitFile(ctx, p)
 	if err != nil {
@@ -125,7 +129,7 @@ func (r *Reader) fetchFrom(ctx context.Context, m *miss, p place) (g *group, ski
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.dropFile(f)
-		return nil, 0, errLacking
+		return nil, f.firstAfter(m.position, p.next), errLacking
 	}
 	if index := &f.footer.Groups[i]; index.NewestMs < m.sinceMs {
 		return nil, index.Next, nil
@@ -171,6 +175,16 @@ func (f *file) groupOf(at position) int {
 	return slices.IndexFunc(f.footer.Groups, func(g parquetfile.Group) bool {
 		return g.Partition == at.stream.Partition && g.First <= at.offset && at.offset < g.Next
 	})
+}
+
+// firstAfter returns the offset at which the next row group begins, or end.
+func (f *file) firstAfter(at position, end uint64) uint64 {
+	for _, g := range f.footer.Groups {
+		if g.Partition == at.stream.Partition && g.First > at.offset {
+			end = min(end, g.First)
+		}
+	}
+	return end
 }
 
 // roomFor is what a row group takes before or after it is decoded. Only a decoder holds both.

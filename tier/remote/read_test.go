@@ -57,7 +57,7 @@ func TestWhatIsLackingIsDamageUntilItIsDeleted(t *testing.T) {
 		text string
 	}{
 		"no file":    {func(h *history) { delete(h.bucket.objects, h.paths[1]) }, "offsets 100 to 199 of partition 0"},
-		"few rows":   {func(h *history) { h.encode(h.paths[1], part(150, 200)) }, "0000000001-a.parquet"},
+		"few rows":   {func(h *history) { h.encode(h.paths[1], part(150, 200)) }, "offsets 100 to 149 of partition 0"},
 		"other file": {func(h *history) { h.bucket.objects[h.paths[1]] = h.bucket.objects[h.paths[0]] }, "written as"},
 		"one byte":   {func(h *history) { h.bucket.objects[h.paths[1]][100]++ }, "offsets 100 to 109 of partition 0"},
 		"no entry": {func(h *history) {
