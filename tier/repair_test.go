@@ -163,12 +163,7 @@ func TestRandomRestoresReadAllAndChangeNoFile(t *testing.T) {
 				d.write(d.streams[0])
 				index := d.Broker().Applied()
 				indexes, kept = append(indexes, index), append(kept, maps.Clone(d.kept))
-				testkit.Eventually(t, "the backup has it", func() bool {
-					d.Pass(10 * time.Second)
-					_, err := d.Backup().Restore(t.Context(), aoftest.NewMemFS(1), servertest.Dir,
-						backup.Target{Index: &index}, func(_, _ int64) {})
-					return err == nil
-				})
+				d.awaitBackup(index)
 			}
 			testkit.Must(t, d.Stop())
 			files := d.bucket.snapshot()
@@ -190,6 +185,15 @@ func TestRandomRestoresReadAllAndChangeNoFile(t *testing.T) {
 			}
 		})
 	}
+}
+
+func (n *node) awaitBackup(index uint64) {
+	testkit.Eventually(n.t, "the backup has it", func() bool {
+		n.Pass(10 * time.Second)
+		_, err := n.Backup().Restore(n.t.Context(), aoftest.NewMemFS(1), servertest.Dir,
+			backup.Target{Index: &index}, func(_, _ int64) {})
+		return err == nil
+	})
 }
 
 func newDrill(n *node, seed uint64) *drill {
@@ -216,11 +220,14 @@ func (d *drill) write(s record.Stream) {
 	name, p := d.topic(s).Name(), int(s.Partition)
 	d.writes++
 	first, count := d.next(name, p), 1+d.rng.IntN(4)
-	padding := fmt.Sprint(", write ", d.writes)
-	d.produce(name, p, count, []byte(padding)...)
+	var lines string
 	for _, offset := range span(first, first+uint64(count)) {
-		d.kept[place{s, offset}] = string(valueOf(p, offset)) + padding
+		value := fmt.Sprintf(`{"write":%d,"offset":%d}`, d.writes, offset)
+		d.kept[place{s, offset}] = value
+		lines += value + "\n"
 	}
+	const target = "/broker/topics/%s/produce-ndjson?partition=%d&idempotency_key=%d&delay_ms=%d"
+	d.post(fmt.Sprintf(target, name, p, d.writes, d.writes%3*60_000), "%s", lines)
 }
 
 func (d *drill) step() {
@@ -284,7 +291,7 @@ func (n *node) repair(r backup.Repair) string {
 	return out.String()
 }
 
-func (d *drill) damageAndRepair() {
+func (d *drill) damageAndRepair() (report string) {
 	for range 2 { // Damage to the last frame would pass for an interrupted write.
 		d.post("/kv/drill/end", "x")
 	}
@@ -318,7 +325,7 @@ func (d *drill) damageAndRepair() {
 		}
 		d.flip(path, 100)
 	}
-	report := d.repair(backup.Repair{Cut: true, Apply: true})
+	report = d.repair(backup.Repair{Cut: true, Apply: true})
 	d.t.Log(report)
 	d.started()
 	for _, s := range d.streams {
@@ -329,6 +336,7 @@ func (d *drill) damageAndRepair() {
 	if len(frames) < all { // checkpoints alone cost no message
 		d.forgetLost(report)
 	}
+	return report
 }
 
 var lostOffsets = regexp.MustCompile(`lost: topic (\S+) partition (\d+) offsets (\d+) (?:to (\d+)|and later)`)
@@ -369,14 +377,19 @@ func (d *drill) valuesInFiles() map[string]bool {
 	return values
 }
 
-// recover does what an operator would do after a repair, and then evicts all, so that only the files are left.
-func (d *drill) recover() {
+// deleteAgain repeats the deletions that a repair has lost.
+func (d *drill) deleteAgain() {
 	for _, s := range d.streams {
 		name := d.topic(s).Name()
 		if d.topic(s).Partition(s.Partition).Floor() < d.floors[s] {
 			d.deleteBefore(name, int(s.Partition), min(d.floors[s], d.next(name, int(s.Partition))))
 		}
 	}
+}
+
+// recover does what an operator would do after a repair, and then evicts all, so that only the files are left.
+func (d *drill) recover() {
+	d.deleteAgain()
 	for _, s := range d.streams {
 		name := d.topic(s).Name()
 		if s.Partition == 0 {
