@@ -30,7 +30,7 @@ install_basics() {
 install_kubernetes() {
 	[ -x bin/kubernetes/bin/kubernetes-validate ] ||
 		{ python3 -m venv bin/kubernetes && bin/kubernetes/bin/pip -q install kubernetes-validate==1.37.0; } ||
-		lacking kubernetes-validate pip
+		{ rm -rf bin/kubernetes && lacking kubernetes-validate pip; }
 }
 
 install_duckdb() {
