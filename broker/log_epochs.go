@@ -224,13 +224,15 @@ func (b *Broker) FoundingBatch() *record.Batch {
 		tiered = true
 	}
 	wallMs := uint64(max(b.options.Clock.Now().UnixMilli(), 1)) // b.clock would ask the cluster
-	e := b.nextEpoch(b.Engine().Shard(0).TimeMs(), wallMs, wallMs)
+	lastMs := b.Engine().Shard(0).TimeMs()
+	e := b.nextEpoch(lastMs, wallMs, wallMs)
 	if !tiered || e.RestoredMs == 0 {
 		return nil
 	}
 	e.Compress = b.loggedEpochs().compressByDefault()
 	batch := record.NewBatch()
-	batch.TimeMs = max(e.BeganMs, b.options.RestoredTo.TimeMs+1)
+	// Not the wall's time: no other node has checked this clock yet, and the log's time would never come back.
+	batch.TimeMs = max(lastMs, b.options.RestoredTo.TimeMs) + 1
 	b.defineEpochs(batch, withEpoch(b.loggedEpochs().all, e))
 	return batch
 }

@@ -124,3 +124,19 @@ func TestAClusterThatIsFoundedOnABackupIsPausedWhoeverLeads(t *testing.T) {
 	n.produce("t", 0, 10)
 	n.awaitHolds("t", span(0, 40))
 }
+
+// The log's time never goes back, and retention counts by it. Before a cluster exists, nobody corrects a wrong clock.
+func TestAFoundersWrongClockDoesNotAgeTheRestoredMessages(t *testing.T) {
+	original := start(t, "--backup-to="+servertest.BackupDir).withFiles(2)
+	testkit.Must(t, original.Stop())
+	c := servertest.NewCluster(t, 3, servertest.Options{Args: []string{cluster.IgnorePriorities}})
+	founder, other := c.Machine(c.Nodes[0]), c.Machine(c.Nodes[1])
+	founder.SetDisk(restoredFrom(original, backup.Target{}).Disk())
+	founder.SkewClock(365 * 24 * time.Hour)
+	c.Start(c.Nodes...)
+	c.Lead(c.Nodes[1])
+	other.Connect(t).MustProduce(t, "t", 0, []byte("x"))
+	if lead := time.UnixMilli(int64(other.Broker().NowMs())).Sub(other.Now()); lead > 24*time.Hour {
+		t.Errorf("the log's time is %v ahead", lead)
+	}
+}
