@@ -225,14 +225,15 @@ func withQuery(path string) string {
 // finds what it needs: a group is reset before it has members, and what takes things away comes last.
 func eachRoute(f func(r *route, path, body string)) {
 	turn := map[string]int{
-		"POST /broker/groups/{group}/reset":      -2,
-		"POST /broker/topics/{topic}/tier/prune": -1, // before the topic has a folder, which only the runner can list
-		"POST /broker/groups/{group}/join":       -1,
-		"POST /broker/groups/{group}/leave":      1,
-		"DELETE /broker/groups/{group}":          2,
-		"DELETE /broker/pipelines/{pipeline}":    2,
-		"DELETE /kv/{ns}/{key...}":               2,
-		"DELETE /broker/topics/{topic}":          3,
+		"POST /broker/groups/{group}/reset":       -2,
+		"POST /broker/topics/{topic}/tier/prune":  -1, // before the topic has a folder: then they need the runner
+		"POST /broker/topics/{topic}/tier/resume": -1,
+		"POST /broker/groups/{group}/join":        -1,
+		"POST /broker/groups/{group}/leave":       1,
+		"DELETE /broker/groups/{group}":           2,
+		"DELETE /broker/pipelines/{pipeline}":     2,
+		"DELETE /kv/{ns}/{key...}":                2,
+		"DELETE /broker/topics/{topic}":           3,
 	}
 	byTurn := func(a, b route) int { return turn[routeNames[a.id]] - turn[routeNames[b.id]] }
 	for _, r := range slices.SortedStableFunc(slices.Values(routes), byTurn) {
