@@ -69,10 +69,15 @@ func TestASQLPipelineWaitsForEveryNodesUpgrade(t *testing.T) {
 // On the workers for short reads, one token's statements would hold up everybody's producers and consumers.
 func TestALongStatementIsParsedByTheWorkersOfQueries(t *testing.T) {
 	f := newFixture(t, "auto")
+	f.direct()
 	f.expect(400, "POST", "/broker/sql", "SELECT")
 	f.expect(400, "POST", "/broker/sql", "SELECT 1"+strings.Repeat(" + 1", 1000))
 	f.expect(400, "POST", "/broker/pipelines", `{"sql":"SELECT 1`+strings.Repeat(" + 1", 1000)+`"}`)
-	waitFor(t, "they have parsed the long ones", func() bool { return f.queries().Ended == 2 })
+	parses := uint64(2)
+	if routed {
+		parses++ // a server with routes first reads the names in a pipeline's statement
+	}
+	waitFor(t, "they have parsed the long ones", func() bool { return f.queries().Ended == parses })
 }
 
 func TestBodiesOfSQL(t *testing.T) {
