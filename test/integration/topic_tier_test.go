@@ -143,7 +143,7 @@ func TestProblemsOfTiering(t *testing.T) {
 	testkit.Must(t, os.Rename(dir, dir+".away"))
 	p.do(`POST /broker/retention {"topic":"t","ttl_ms":"10h"}`, "!error")
 	p.do("POST /broker/topics/t/produce 2", "!error")
-	awaitProblems(t, s.Addr, "tier_failing single tiering is failing: cannot write")
+	awaitProblems(t, s.Addr, "tier_failing single tiering is failing: cannot ") // write at first, then read
 	s.Pass(6 * time.Hour)
 	awaitProblems(t, s.Addr, "tier_failing", "tier_at_risk")
 	p.do("GET /metrics", `ayder_tier_late{topic="t"} 1`, `ayder_tier_topics{state="failing"} 1`)
