@@ -272,7 +272,11 @@ func (t *tiering) prune(c *client.Client, topic string) error {
 	for _, f := range t.folders {
 		f.pruned = f.pruned || topic == "*" || topic == f.topic
 	}
-	return call(c, "POST", "/broker/topics/"+topic+"/tier/prune", "", nil)
+	err := call(c, "POST", "/broker/topics/"+topic+"/tier/prune", "", nil)
+	if err != nil && strings.Contains(err.Error(), "--resume") { // an undone history looks like a second writer
+		return t.resume(c, topic)
+	}
+	return err
 }
 
 // aboutSkips reports whether a problem says that messages were deleted before their upload, in a topic that does so.
