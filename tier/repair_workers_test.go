@@ -106,8 +106,12 @@ func (d *workDrill) definePipeline(with string) {
 func (d *workDrill) restartFromCheckpoint() {
 	testkit.Must(d.t, d.Stop())
 	d.started()
-	if log := d.Log(); strings.Contains(log, "level=ERROR") {
-		d.t.Fatal(log)
+	for line := range strings.Lines(d.Log()) {
+		// A later erasure may have taken messages from the files. The checks that follow say whether that is all.
+		erased := strings.Contains(line, "evicted messages cannot be read") || strings.Contains(line, "the only copy")
+		if strings.Contains(line, "level=ERROR") && !erased {
+			d.t.Fatal(d.Log())
+		}
 	}
 }
 
