@@ -67,6 +67,9 @@ func TestNothingIsEvictedToAnotherStore(t *testing.T) {
 	}
 	n.restart()
 	n.awaitState("t", tier.StatePaused)
+	if _, err := n.Tiers().Prune(n.call(), "t"); !errors.Is(err, problem.TierConflict) {
+		t.Error("prune:", err)
+	}
 	n.resume("t")
 	for range 2 {
 		n.produce("t", 0, 10)

@@ -11,10 +11,15 @@ import (
 	"ayder/tier/parquetfile"
 )
 
-var errMayBeLost = errors.New("nothing is pruned while the only copy of some messages cannot be read, " +
+// refusal is a reason not to prune that a retry does not remove.
+type refusal string
+
+func (r refusal) Error() string { return string(r) }
+
+const errMayBeLost = refusal("nothing is pruned while the only copy of some messages cannot be read, " +
 	"because an unknown file may have them: put the lost files back, or delete their messages")
 
-var errSecondWriter = errors.New("another server with a copy of this log has written to its folder, so nothing there " +
+const errSecondWriter = refusal("another server with a copy of this log has written to its folder, so nothing there " +
 	"is deleted: once no other uses those files, run ayder topic tier TOPIC --resume. Before you prune: " +
 	warningOriginal)
 
@@ -45,7 +50,7 @@ func (s *Service) Prune(c *broker.Call, topicOrGlob string) (files []string, err
 			return files, err
 		}
 		files = append(files, p.files...)
-		if p.err == errMayBeLost || p.err == errSecondWriter {
+		if _, refused := errors.AsType[refusal](p.err); refused {
 			return files, problem.TierConflict.With("topic %q: %v", m.Name, p.err)
 		} else if p.err != nil {
 			return files, problem.TierUnavailable.With("topic %q: %v", m.Name, p.err)
@@ -99,7 +104,7 @@ func (r *runner) prune(t *topic, m *engine.Manifest) (files []string, _ error) {
 		}
 		folder := t.known().folder
 		if folder.paused != "" {
-			return files, errors.New(folder.paused)
+			return files, refusal(folder.paused)
 		}
 		if len(folder.lost) > 0 && folder.unknownFiles > 0 {
 			return files, errMayBeLost
