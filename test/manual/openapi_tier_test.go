@@ -32,7 +32,7 @@ func (d *documentTest) tiers() {
 	files, _ := filepath.Glob(status.Location + "/*/*.parquet")
 	testkit.Must(d, os.Rename(files[0], filepath.Join(filepath.Dir(files[0]), "0000000007-undone.parquet")))
 	for _, call := range []documentCall{
-		{503, "POST", path + "/prune", "", ""},
+		{409, "POST", path + "/prune", "", ""},
 		{200, "POST", "/broker/topics/tiered.b/produce?partition=0", "v", ""},
 		{200, "PUT", path, `{"local_bytes":"1B"}`, ""}, // it is paused, so its eviction is held up
 		{200, "GET", "/broker/tiers", "", ""},
