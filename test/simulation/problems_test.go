@@ -54,7 +54,8 @@ var lasting = []health.Kind{health.Restored, health.Link, health.Move, health.Id
 var warnings = map[string][]string{"clock": clockFaults, "damage": damageFaults, "tier files": fileLossFaults}
 
 var aboutTierFiles = regexp.MustCompile(
-	`^(files are missing from the tier store|files in the tier store|a file differs|evicted messages cannot be read$)`)
+	`^(files are missing from the tier store|files in the tier store|a file differs|evicted messages cannot be read$|` +
+		`this node could not read a file .* is damaged)`)
 
 func (w *world) checkWarning(n *node, line string) {
 	level, rest, _ := strings.Cut(line, ` msg="`)
@@ -89,6 +90,7 @@ func (s *site) watchProblems() {
 			needed, particular := causes[p.Kind]
 			particular = particular || (p.Kind == health.ConnLimit && !s.fleetLimits)
 			expected := aboutLosses(p) || s.tiers.aboutSkips(p) || s.aboutFlows(p)
+			expected = expected || (strings.Contains(p.Reason, "discarded for lack of space") && s.had("full-disk"))
 			if !expected && (len(s.made) == 0 || (particular && !s.had(needed...))) {
 				s.found("%s has a problem without a cause: %+v", n.name, p)
 			}
@@ -105,7 +107,8 @@ func (s *site) checkNoProblems() (err error) {
 	}
 	for _, p := range list.Problems {
 		stays := slices.Contains(lasting, p.Kind) && s.had(causes[p.Kind]...)
-		missesLeader := p.Kind == health.Elections || strings.Contains(p.Reason, "no recent contact")
+		missesLeader := p.Kind == health.Elections || strings.Contains(p.Reason, "no recent contact") ||
+			(p.Kind == health.NotReady && p.Reason == "no leader is known") // during its own pre-vote
 		stays = stays || (missesLeader && s.had("other-timeouts")) // The nodes warn of those settings.
 		stays = stays || s.aboutFlows(p) || s.tiers.aboutSkips(p)
 		if !stays && !aboutLosses(p) && !(p.Kind == health.BackupUpkeep && s.had("harmed-store")) {
