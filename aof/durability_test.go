@@ -1,7 +1,6 @@
 package aof_test
 
 import (
-	"bytes"
 	"errors"
 	"strings"
 	"syscall"
@@ -17,21 +16,6 @@ func indexes(done []outcome) (all []uint64) {
 		all = append(all, d.index)
 	}
 	return all
-}
-
-// A process that is killed between a file's first write and its sync leaves metadata that an overwrite does not sync.
-func TestOverwriteSyncsAnUnsyncedFile(t *testing.T) {
-	fs := aoftest.NewMemFS(1)
-	f, err := fs.Open("/state", aof.Create)
-	mustBe(t, errors.Join(err, fs.SyncDir("/")), nil)
-	_, err = f.WriteAt(make([]byte, aof.BlockBytes), 0)
-	mustBe(t, err, nil)
-	fs.Kill()
-	want := bytes.Repeat([]byte{1}, aof.BlockBytes)
-	mustBe(t, aof.Overwrite(fs, "/state", want), nil)
-	fs.Crash()
-	got, _ := fs.Get("/state")
-	mustEqual(t, bytes.Equal(got, want), true)
 }
 
 // dirSyncs notes the directories that are synced.

@@ -75,7 +75,8 @@ func GiveToOwner(fsys FS, dir string, match func(name string) bool) error {
 }
 
 // Overwrite makes b, which is whole blocks, the durable content of a small file. A file that has that size already is
-// written in place, so this works on a full disk. A crash meanwhile leaves any mix of old and new.
+// written in place, so this works on a full disk. A crash meanwhile leaves any mix of old and new. A file that another
+// process has written must have been synced since: see WriteThrough.
 func Overwrite(fsys FS, path string, b []byte) error {
 	blocks, free, err := disk.AnonBlocks(len(b) / BlockBytes)
 	if err != nil {
@@ -98,10 +99,7 @@ func Overwrite(fsys FS, path string, b []byte) error {
 	if size != int64(len(b)) {
 		return createWith(fsys, path, blocks)
 	}
-	if err := disk.WriteBlocks(f, blocks, 0); err != nil {
-		return err
-	}
-	return f.Sync() // a process that was killed may have left the file's first write unsynced, and so may a copy
+	return disk.WriteBlocks(f, blocks, 0)
 }
 
 // createWith makes the name durable first, so a file that has its full size never needs a directory sync, wherever a

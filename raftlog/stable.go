@@ -72,6 +72,9 @@ type stable struct {
 // openStable reads the state in dir. A directory without one gets a new state, not yet written, and fresh is true.
 func openStable(fsys aof.FS, dir, node string) (st *stable, fresh bool, err error) {
 	st = &stable{file: stateFile{fsys: fsys, dir: dir}, writeLock: make(chan struct{}, 1)}
+	if err := st.file.sync(); err != nil {
+		return nil, false, fmt.Errorf("raftlog: state: %w", err)
+	}
 	st.s, err = st.file.read()
 	if errors.Is(err, fs.ErrNotExist) {
 		st.s = state{Format: 1, Node: node, Incarnation: randomID()}

@@ -249,3 +249,43 @@ func TestAVoteIsWrittenOnce(t *testing.T) {
 		t.Errorf("%+v", reopened.get())
 	}
 }
+
+// An election waits for each sync twice, at the candidate and at a voter.
+func TestAVoteWaitsForOneSyncOfEachCopy(t *testing.T) {
+	m := aoftest.NewMemFS(1)
+	st, _, err := openStable(m, "/d", "n1")
+	testkit.Must(t, err)
+	testkit.Must(t, st.vote(1))
+	syncs := 0
+	m.Pace(func(int) { syncs++ })
+	if err := st.vote(2); err != nil || syncs != 2 {
+		t.Errorf("%d syncs for a vote, %v", syncs, err)
+	}
+}
+
+// A killed process or a copy can leave the files unsynced. A power cut must then undo neither the vote that the node
+// has read from them, nor the next one.
+func TestAnUnsyncedStateSurvivesAPowerCut(t *testing.T) {
+	for _, term := range []uint64{1, 2} {
+		m := aoftest.NewMemFS(1)
+		b, err := encodeState(&state{Format: 1, Node: "n1", Term: 1, VoteTerm: 1, VoteFor: "n2"})
+		testkit.Must(t, err)
+		for _, name := range []string{stateName, reserveName} {
+			f, err := m.Open("/d/"+name, aof.Create)
+			testkit.Must(t, err)
+			_, err = f.WriteAt(b, 0)
+			testkit.Must(t, errors.Join(err, f.Close(), m.SyncDir("/d")))
+		}
+		st, _, err := openStable(m, "/d", "n1")
+		testkit.Must(t, err)
+		if term > 1 {
+			testkit.Must(t, st.vote(term))
+		}
+		m.Crash()
+		for _, name := range []string{stateName, reserveName} {
+			if s, err := st.file.readCopy(name); err != nil || s.VoteTerm != term {
+				t.Errorf("%s has a vote in term %d, want %d: %v", name, s.VoteTerm, term, err)
+			}
+		}
+	}
+}

@@ -82,6 +82,21 @@ func (f *stateFile) readCopy(name string) (state, error) {
 	return decodeState(b)
 }
 
+// sync makes both copies durable as they are. A killed process or a copy may have left them unsynced, and then a power
+// cut could undo both what was read from them and a later write in place.
+func (f *stateFile) sync() error {
+	for _, name := range [2]string{reserveName, stateName} {
+		file, err := f.fsys.Open(filepath.Join(f.dir, name), aof.ReadOnly)
+		if err == nil {
+			err = errors.Join(file.Sync(), file.Close())
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
 // write makes s durable. The copy that is known to be whole is overwritten last.
 func (f *stateFile) write(s *state) error {
 	b, err := encodeState(s)
