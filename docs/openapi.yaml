@@ -2657,7 +2657,7 @@ paths:
       operationId: pruneTier
       tags: [topics]
       summary: Delete the files in a topic's folder that its log does not know
-      description: A restore leaves such files. Only names like the server's own are deleted, and none while the topic is paused or has lost files (409 `tier_conflict`). The token must have no prefix. If the store fails, it gets 503 `tier_unavailable`, and is safe to repeat.
+      description: A restore leaves such files. Only names like the server's own are deleted. A topic that is paused, or has both unknown and lost files, gets 409 `tier_conflict`; a pattern stops at the first topic that fails. The token must have no prefix. If the store fails, it gets 503 `tier_unavailable`, and is safe to repeat.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topicOrPattern'

@@ -103,11 +103,12 @@ func (r *runner) prune(t *topic, m *engine.Manifest) (files []string, _ error) {
 			return files, err
 		}
 		folder := t.known().folder
+		// This comes first because a resume would not help: the next listing would pause the topic again.
+		if len(folder.lost) > 0 && (folder.unknownFiles > 0 || folder.paused == reasonElsewhere) {
+			return files, errMayBeLost
+		}
 		if folder.paused != "" {
 			return files, refusal(folder.paused)
-		}
-		if len(folder.lost) > 0 && folder.unknownFiles > 0 {
-			return files, errMayBeLost
 		}
 		if err := r.checkOnlyWriter(t, m, folder.unknown); err != nil {
 			return files, err
