@@ -50,7 +50,7 @@ func TestAMemberWithAnotherStoreSaysSoAlthoughNothingIsEvicted(t *testing.T) {
 	n.SetTierStore(func() objstore.Store { return newBucket() })
 	c.Start(odd)
 	testkit.Eventually(t, "it reports a problem", func() bool {
-		c.Pass(day)
+		c.Pass(time.Hour) // the problem may be one step old when it is seen
 		return strings.Contains(c.Machine(odd).Tiers().StoreProblem(), "its --tier-to has no t/")
 	})
 	c.Pass(3 * time.Hour)
