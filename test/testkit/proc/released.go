@@ -42,6 +42,7 @@ var (
 	V05 = &Release{Version: "0.5.0", Commit: "ac75432a631109294bd3c966455622ba94a87969"}
 	V06 = &Release{Version: "0.6.0", Commit: "04de8e4ea491669fa88b61417376856773a2de82"}
 	V07 = &Release{Version: "0.7.0", Commit: "53f10b5dcfc7b6f5ae40e50b8d234d13d274b6bd"}
+	V08 = &Release{Version: "0.8.0", Commit: "aca53d0ca18a9aa6dabe8c668fe9ca9b2057dc37"}
 
 	Releases = []*Release{V01, V02, V03, V04, V05, V06, V07}
 )
