@@ -1,7 +1,7 @@
 openapi: 3.1.0
 info:
   title: Ayder
-  version: 0.8.0
+  version: 0.9.0
   summary: An HTTP-native durable event log
   description: |
     Errors have the shape of `#/components/schemas/Error`, and `/docs/errors` explains their codes. Unknown query parameters and

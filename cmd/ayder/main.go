@@ -29,7 +29,7 @@ import (
 // version is that of CHANGELOG.md's first section, with "-dev" until that is released. The Makefile reads it here. A
 // release build sets both.
 var (
-	version  = "0.8.0-dev"
+	version  = "0.9.0-dev"
 	revision = ""
 )
 

@@ -27,7 +27,7 @@ func TestDocumentsNameTheVersions(t *testing.T) {
 		t.Errorf("the version of docs/openapi.yaml is not %s", number)
 	}
 	for _, r := range proc.Releases {
-		section := fmt.Sprintf("\n## %s .*\n\nCommit `%.7s`", regexp.QuoteMeta(r.Version), r.Commit)
+		section := fmt.Sprintf("\n## %s .*\n\nCommit `%.7s[0-9a-f]*`", regexp.QuoteMeta(r.Version), r.Commit)
 		if !regexp.MustCompile(section).MatchString(changelog) {
 			t.Errorf("the changelog has no section %s that begins with commit %.7s", r.Version, r.Commit)
 		}

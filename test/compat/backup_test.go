@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -11,23 +12,27 @@ import (
 	"ayder/test/testkit"
 )
 
-// restored starts a node on what a backup or a continuous backup restores, with its clock set to now.
-func (s *set) restored(t *testing.T, source string, now time.Time, flags ...string) node {
+// restored starts a node on what a backup or a continuous backup restores, with its clock set to now. The node
+// takes over the tier store, which must have every file that the restored log names.
+func (s *set) restored(t *testing.T, source string, store []string, now time.Time, flags ...string) node {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
 	mustAyder(t, append([]string{"restore", source, dir}, flags...)...)
-	_, n := s.open(t, os.DirFS(dir), now)
+	if store != nil {
+		mustAyder(t, append([]string{"check", dir}, store...)...)
+	}
+	_, n := s.open(t, os.DirFS(dir), now, store...)
 	return n
 }
 
 // mustRestore asks a restore of the latest state, and one of the earlier state if the set has one.
 func (s *set) mustRestore(t *testing.T, source string, flags ...string) {
 	t.Helper()
-	s.restored(t, source, s.soon(), flags...).mustAnswer(s.questions(t, "answers.json.zst"))
+	s.restored(t, source, s.newStore(t), s.soon(), flags...).mustAnswer(s.questions(t, "answers.json.zst"))
 	if s.EarlierIndex != 0 {
 		t.Log("Restored to the earlier index:")
 		flags = append([]string{"--index", fmt.Sprint(s.EarlierIndex)}, flags...)
-		s.restored(t, source, s.soon(), flags...).mustAnswer(s.questions(t, "earlier.json.zst"))
+		s.restored(t, source, s.newStore(t), s.soon(), flags...).mustAnswer(s.questions(t, "earlier.json.zst"))
 	}
 }
 
@@ -39,12 +44,13 @@ func TestBackupIsRestoredAndContinued(t *testing.T) {
 		s.mustRestore(t, backup)
 
 		t.Log("Continued by this version, and restored again:")
-		questions := s.questions(t, "answers.json.zst")
-		_, n := s.open(t, s.archive(t, "data.tar.zst"), s.soon())
+		questions, store := s.questions(t, "answers.json.zst"), s.newStore(t)
+		server, n := s.open(t, s.archive(t, "data.tar.zst"), s.soon(), store...)
 		n.mustAnswer(questions)
 		mustAyder(t, "backup", backup, "--server", "http://"+n.addr)
 		mustAyder(t, "check", backup)
-		s.restored(t, backup, s.soon()).mustAnswer(only(questions, lasting))
+		testkit.Must(t, server.Stop())
+		s.restored(t, backup, store, s.soon()).mustAnswer(only(questions, lasting))
 	})
 }
 
@@ -58,8 +64,8 @@ func TestContinuousBackupIsRestoredAndContinued(t *testing.T) {
 		s.mustRestore(t, vault, key...)
 
 		t.Log("Continued by this version, and restored again:")
-		questions := s.questions(t, "answers.json.zst")
-		flags := append([]string{"--backup-to", vault, "--backup-every=1s"}, key...)
+		questions, store := s.questions(t, "answers.json.zst"), s.newStore(t)
+		flags := slices.Concat([]string{"--backup-to", vault, "--backup-every=1s"}, key, store)
 		server, n := s.run(t, s.unpack(t, "data.tar.zst"), flags...)
 		n.mustAnswer(questions)
 		written := n.gauge("ayder_log_durable_index")
@@ -67,7 +73,7 @@ func TestContinuousBackupIsRestoredAndContinued(t *testing.T) {
 			return n.gauge("ayder_backup_index") >= written
 		})
 		testkit.Must(t, server.Stop())
-		s.restored(t, vault, time.Now(), key...).mustAnswer(only(questions, func(q question) bool {
+		s.restored(t, vault, store, time.Now(), key...).mustAnswer(only(questions, func(q question) bool {
 			return q.Lasting && !q.Cleaned
 		}))
 	})

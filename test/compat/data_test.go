@@ -40,11 +40,11 @@ func (s *set) settings(t *testing.T, addr string) (args, env []string, n node) {
 func portOf(addr string) string { return addr[strings.LastIndexByte(addr, ':')+1:] }
 
 // open starts a node on a copy of a data directory, with its clock set to now.
-func (s *set) open(t *testing.T, dir fs.FS, now time.Time) (*servertest.Server, node) {
+func (s *set) open(t *testing.T, dir fs.FS, now time.Time, flags ...string) (*servertest.Server, node) {
 	t.Helper()
 	server := servertest.New(t, servertest.Options{})
 	args, env, n := s.settings(t, server.Addr)
-	server.Args = args
+	server.Args = append(args, flags...)
 	server.Env = env
 	n.now = now
 	server.LoadDir(dir)
@@ -78,7 +78,7 @@ func TestDataGivesItsAnswers(t *testing.T) {
 			testkit.Slow(t)
 		}
 		questions := s.questions(t, "answers.json.zst")
-		server, n := s.open(t, s.archive(t, "data.tar.zst"), s.soon())
+		server, n := s.open(t, s.archive(t, "data.tar.zst"), s.soon(), s.newStore(t)...)
 		n.mustAnswer(questions)
 
 		t.Log("After a restart, from a checkpoint of this version:")
@@ -91,7 +91,7 @@ func TestDataGivesItsAnswers(t *testing.T) {
 func TestDataGivesItsAnswersInTenYears(t *testing.T) {
 	testkit.Slow(t)
 	eachSet(t, "set.json", func(t *testing.T, s *set) {
-		_, n := s.open(t, s.archive(t, "data.tar.zst"), s.Written.AddDate(10, 0, 0))
+		_, n := s.open(t, s.archive(t, "data.tar.zst"), s.Written.AddDate(10, 0, 0), s.newStore(t)...)
 		n.mustAnswer(s.questions(t, "answers.json.zst"))
 	})
 }
@@ -115,7 +115,7 @@ func TestJobsComeWhenTheyAreDue(t *testing.T) {
 		data := s.archive(t, "data.tar.zst")
 		for now := range moments {
 			t.Run(now.UTC().Format(time.RFC3339), func(t *testing.T) {
-				_, n := s.open(t, data, now)
+				_, n := s.open(t, data, now, s.newStore(t)...)
 				n.mustAnswer(takes)
 			})
 		}
@@ -126,11 +126,12 @@ func TestJobsComeWhenTheyAreDue(t *testing.T) {
 func TestProgramOpensTheData(t *testing.T) {
 	testkit.Slow(t)
 	eachSet(t, "set.json", func(t *testing.T, s *set) {
-		dir := s.unpack(t, "data.tar.zst")
-		mustAyder(t, "check", dir)
-		server, n := s.run(t, dir)
+		dir, store := s.unpack(t, "data.tar.zst"), s.newStore(t)
+		check := append([]string{"check", dir}, store...)
+		mustAyder(t, check...)
+		server, n := s.run(t, dir, store...)
 		n.mustAnswer(s.questions(t, "answers.json.zst"))
 		testkit.Must(t, server.Stop())
-		mustAyder(t, "check", dir)
+		mustAyder(t, check...)
 	})
 }

@@ -10,6 +10,7 @@
 //	exports/          a package that uses every exported Go name with its type; exports_test.go imports it
 //	backup.tar.zst    a backup of the same log
 //	vault.tar.zst     a continuous backup of the same log
+//	store.tar.zst     the directory for --tier-to, which has the only copy of the evicted messages
 //	earlier.json.zst  questions and answers for a restore of either backup to earlier_index
 //	names.json.zst    commands, flags, variables, routes, parameters, fields, error codes, metrics and Kafka calls
 //	program.go        uses what the release added to netpoll and httpparse; all of these files are one program

@@ -13,6 +13,7 @@ import (
 	_ "ayder/test/compat/testdata/0.5.0/exports"
 	_ "ayder/test/compat/testdata/0.6.0/exports"
 	_ "ayder/test/compat/testdata/0.7.0/exports"
+	_ "ayder/test/compat/testdata/0.8.0/exports"
 	"ayder/test/testkit"
 	"ayder/test/testkit/proc"
 )

@@ -179,12 +179,14 @@ func startWithRemotes(t *testing.T, args ...string) node {
 }
 
 func busySingle(t *testing.T) node {
-	n := startWithRemotes(t, "--signing-key-file={files}/key", "--backup-to", t.TempDir())
+	n := startWithRemotes(t, "--signing-key-file={files}/key", "--backup-to", t.TempDir(), "--tier-to", t.TempDir())
 	c := testkit.Connect(t, n.addr)
 	for _, call := range slices.Concat(commonCalls, [][3]string{
 		{"PUT", "/broker/links/l", `{"remote":"main","push":"t","into":"copy"}`},
 		{"PUT", "/broker/queues/t/hook/push", `{"remote":"far","path":"hooks/t"}`},
 		{"PUT", "/broker/schedules/s", `{"cron":"@every 1s","topic":"ticks"}`},
+		{"POST", "/broker/topics/old/produce", `{"n":1}`},
+		{"PUT", "/broker/topics/old/tier", `{"upload_ms":1000,"local_ms":1000}`},
 	}) {
 		c.MustDo(t, call[0], call[1], call[2])
 	}

@@ -50,7 +50,7 @@ func setsWith(t *testing.T, file string) (sets []*set) {
 		for _, description := range append([]string{r.Version + "/set.json"}, further...) {
 			s := &set{name: path.Dir(description), release: r}
 			s.decode(t, "set.json", s)
-			if _, err := os.Stat(s.path(t, file)); err == nil {
+			if s.has(t, file) {
 				sets = append(sets, s)
 			}
 		}
@@ -77,6 +77,11 @@ func (s *set) path(t *testing.T, name string) string {
 	file, err := filepath.Abs(filepath.Join("testdata", s.name, name))
 	testkit.Must(t, err)
 	return file
+}
+
+func (s *set) has(t *testing.T, name string) bool {
+	_, err := os.Stat(s.path(t, name))
+	return err == nil
 }
 
 // read returns a file's content, decompressed.
@@ -133,6 +138,16 @@ func (s *set) unpack(t *testing.T, name string) string {
 	dir := t.TempDir()
 	testkit.Must(t, os.CopyFS(dir, s.archive(t, name)))
 	return dir
+}
+
+// newStore unpacks the set's tier store, if it has one, and returns the flag that names it. A server writes to its
+// store and deletes from it, so each needs its own.
+func (s *set) newStore(t *testing.T) (flag []string) {
+	t.Helper()
+	if !s.has(t, "store.tar.zst") {
+		return nil
+	}
+	return []string{"--tier-to=" + s.unpack(t, "store.tar.zst")}
 }
 
 // ayder runs a command of this version's program.

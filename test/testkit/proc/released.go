@@ -44,7 +44,7 @@ var (
 	V07 = &Release{Version: "0.7.0", Commit: "53f10b5dcfc7b6f5ae40e50b8d234d13d274b6bd"}
 	V08 = &Release{Version: "0.8.0", Commit: "aca53d0ca18a9aa6dabe8c668fe9ca9b2057dc37"}
 
-	Releases = []*Release{V01, V02, V03, V04, V05, V06, V07}
+	Releases = []*Release{V01, V02, V03, V04, V05, V06, V07, V08}
 )
 
 // Source is a directory with the release's tree, from the repository's history. Tests share it, and must not change it.
