@@ -74,7 +74,7 @@ func lasting(q question) bool { return q.Lasting }
 
 func TestDataGivesItsAnswers(t *testing.T) {
 	eachSet(t, "set.json", func(t *testing.T, s *set) {
-		if newest := proc.Releases[len(proc.Releases)-1]; s.name != newest.Version {
+		if s.name != newest.Version {
 			testkit.Slow(t)
 		}
 		questions := s.questions(t, "answers.json.zst")

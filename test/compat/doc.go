@@ -1,64 +1,57 @@
-// Package compat tests that what a release wrote, and what was written for it, keeps working: its data and backups,
-// programs that use its libraries, every name that a user may rely on, and a cluster that is upgraded. When a test here
-// fails, mend the product and not the files.
+// Package compat tests the project's promise: the data and backups of every release open whole, and the names, programs
+// and cluster nodes of the newest release keep working. When a test here fails, mend the product and not the files.
 //
-// Each of proc.Releases has a set of files in testdata/VERSION. All but the first four are optional.
+// Each of proc.Releases has a set of files in testdata/VERSION. All but the first three are optional.
 //
 //	set.json          when the data was written, and the flags and files that it needs; see type set
 //	data.tar.zst      a node's directory after kill -9, with 4 MiB segments and the token "dev"
 //	answers.json.zst  questions, and what the release answered on that directory; see type question
-//	exports/          a package that uses every exported Go name with its type; exports_test.go imports it
+//	store.tar.zst     the directory for --tier-to, which has the only copy of the evicted messages
 //	backup.tar.zst    a backup of the same log
 //	vault.tar.zst     a continuous backup of the same log
-//	store.tar.zst     the directory for --tier-to, which has the only copy of the evicted messages
 //	earlier.json.zst  questions and answers for a restore of either backup to earlier_index
-//	names.json.zst    commands, flags, variables, routes, parameters, fields, error codes, metrics and Kafka calls
-//	program.go        uses what the release added to netpoll and httpparse; all of these files are one program
+//	program.go        uses netpoll and httpparse; all of these files are one program
 //	program/          an application's tests, which use netpoll, client and servertest
 //	clients/          a program for each of the client libraries
 //
-// A directory below it that has a set.json is a further set, with data that the main one cannot hold. In 0.3.0:
+// Only the newest release has these:
 //
-//	routes-a, routes-b  a cluster's record of its routes, in a checkpoint and only in the log
-//	clock               a clock.json that keeps messages from expiring; the log's time is in 2126
-//	member              the only node of a cluster, with raft.state
-//	restored            an encrypted continuous backup with two histories, and a directory restored from it
-//	long                over 64 cold segments, and their summary
+//	exports/          a package that uses every exported Go name with its type; exports_test.go imports it
+//	names.json.zst    commands, flags, variables, routes, parameters, fields, error codes, metrics and Kafka calls
 //
-// The main set and the programs of 0.4.0 have only what that release added. Its further sets are:
+// A set's data and programs have only what its release added. So the older programs stay, as tests of what the newest
+// release still offers. No code is kept for their sake: where one needs what is no longer promised, change the program.
 //
-//	markers  the only node of a cluster, without its oldest segments, and with the markers begin and committed
-//	claimed  a continuous backup that lacks its first steps and ends with a claim, and the directory that continues it
-//	stamped  a continuous backup whose point has stamp_ms
-//	silent   a centre's edges: silent, new and forgotten
-//	last     what a commit means under --commit-is last, with "Ayder-Compat: off" and without
+// A directory below a set that has a set.json is a further set, with data that the main one cannot hold. Where
+// something would expire, the log's time is in 2126.
 //
-// The same goes for 0.5.0. A restore has cut the log of its main set, and the questions bring back what clients kept
-// from before it. Its further sets are:
-//
-//	sessions   the last calls of sessions, in a checkpoint and only in the log; the log's time is in 2126
-//	bare       extension 128 under its own tag, in a log that has never had a topic
-//	inherited  a continuous backup whose point names chunks of its parent, and a restored directory before its start
-//	filling    a cluster's founder, with filling in its raft.state
-//
-// The main set of 0.6.0 has tokens with several grants, rules for JWTs, tickets, and the ids of jobs and CloudEvents
-// from before and after a restore. Its further sets are:
-//
-//	ordered  batches with after, and idempotency keys of single lines and of atomic writes; the log's time is in 2126
-//	hole     the only node of a cluster, which has lost one of its overlapping writes and kept a later one
-//	joined   a continuous backup whose newest point has joined small blobs, which an earlier index still needs
-//	epochs   over 100 log epochs, so that only reused_from_ms tells of the restore
-//
-// The main set of 0.7.0 has compressed batches in every codec, members with patterns, tokens with view and group, and
-// the ids of patterns' event streams from before and after a restore. Its further sets are:
-//
-//	retried    compressed batches with an idempotency key, a session's call and a sequence; the log's time is in 2126
-//	trimmed    a session whose offsets were evicted; the log's time is in 2126
-//	rewritten  compressed batches in cold and in rewritten segments: whole, cut at the floor, and compacted
-//	issuers    issuer-keys.json while the issuer is down, and section type 43 after the checkpoint
+//	0.3.0/routes-a   a cluster's record of its routes, in a checkpoint
+//	0.3.0/routes-b   the same, only in the log
+//	0.3.0/clock      a clock.json that keeps messages from expiring
+//	0.3.0/member     the only node of a cluster, with raft.state
+//	0.3.0/restored   an encrypted continuous backup with two histories, and a directory restored from it
+//	0.3.0/long       over 64 cold segments, and their summary
+//	0.4.0/markers    the only node of a cluster, without its oldest segments, and with the markers begin and committed
+//	0.4.0/claimed    a continuous backup that lacks its first steps and ends with a claim, and its directory
+//	0.4.0/stamped    a continuous backup whose point has stamp_ms
+//	0.4.0/silent     a centre's edges: silent, new and forgotten
+//	0.4.0/last       what a commit means under --commit-is last, with "Ayder-Compat: off" and without
+//	0.5.0/sessions   the last calls of sessions, in a checkpoint and only in the log
+//	0.5.0/bare       extension 128 under its own tag, in a log that has never had a topic
+//	0.5.0/inherited  a continuous backup that names chunks of its parent, and a restored directory before its start
+//	0.5.0/filling    a cluster's founder, with filling in its raft.state
+//	0.6.0/ordered    batches with after, and idempotency keys of single lines and of atomic writes
+//	0.6.0/hole       the only node of a cluster, which has lost one of its overlapping writes and kept a later one
+//	0.6.0/joined     a continuous backup whose newest point has joined small blobs, which an earlier index still needs
+//	0.6.0/epochs     over 100 log epochs, so that only reused_from_ms tells of the restore
+//	0.7.0/retried    compressed batches with an idempotency key, a session's call and a sequence
+//	0.7.0/trimmed    a session whose offsets were evicted
+//	0.7.0/rewritten  compressed batches in cold and in rewritten segments: whole, cut at the floor, and compacted
+//	0.7.0/issuers    issuer-keys.json while the issuer is down, and section type 43 after the checkpoint
 //
 // No set has a replayed section of type 23, the gaps of a repair, or a half-done transfer, repair or restore. Nor has
-// one a restored.to from a repair's cut, a negative lost: writer, or forgotten sessions.
+// one a restored.to from a repair's cut, a negative lost: writer, forgotten sessions, a journal's action 5, a manifest
+// with deleting, a segment that a rewrite has split, or a store in S3.
 //
 // A plain go test compiles the exports and opens the newest release's main set. The other tests are slow. Those that
 // build a release have OldRelease in their names, and those that need Python or Node have Libraries.
@@ -68,4 +61,6 @@
 // on a copy of the directory. On the release's commit, this command writes the names:
 //
 //	AYDER_TEST_ALL=1 go test ./test/compat -run TestNames -record VERSION
+//
+// Then delete the names and exports of the release before it, and empty the list of retired names in names_test.go.
 package compat

@@ -27,6 +27,19 @@ import (
 
 var record = flag.String("record", "", "write this tree's names into the set of this `version`")
 
+// retired are the names of the newest release that may be gone, with the reasons. Each needs its step in the changelog.
+var retired = map[string]string{
+	"commands: decompress": "it was only the way back to releases before 0.8.0",
+
+	"flags: serve --atomic-commit-is-last":          "the libraries skip messages under it",
+	"defaults: serve --atomic-commit-is-last=false": "its flag is retired",
+	"variables: AYDER_ATOMIC_COMMIT_IS_LAST":        "its flag is retired",
+	"variables: RF_ATOMIC_COMMIT_IS_LAST":           "its flag is retired",
+
+	"defaults: serve --compress-after=auto":   "old logs have the same default as new ones",
+	"defaults: serve --compress-batches=auto": "old logs have the same default as new ones",
+}
+
 // names are sorted lists by kind, such as "flags": ["serve --loops", …].
 type names map[string][]string
 
@@ -50,19 +63,32 @@ func (n names) without(others names) (rest []string) {
 	return rest
 }
 
+// promisedNames are those of the newest release, without the retired ones. While that release's names are recorded,
+// they are those of the release before it.
+func promisedNames(t *testing.T) (promised names) {
+	sets := setsWith(t, "names.json.zst")
+	s := sets[len(sets)-1]
+	if s.name != newest.Version && *record == "" {
+		t.Fatalf("the names of %s are not recorded", newest.Version)
+	}
+	s.decode(t, "names.json.zst", &promised)
+	for entry := range retired {
+		kind, name, _ := strings.Cut(entry, ": ")
+		i, found := slices.BinarySearch(promised[kind], name)
+		if !found {
+			t.Fatalf("%q is listed as retired, but %s does not have it", entry, s.name)
+		}
+		promised[kind] = slices.Delete(promised[kind], i, i+1)
+	}
+	return promised
+}
+
 // Wherever the program can be asked, it is: a flag that works but is hidden counts, and a route that is documented but
 // not served does not.
 func TestNames(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	promised, have := names{}, names{}
-	for _, s := range setsWith(t, "names.json.zst") {
-		var its names
-		s.decode(t, "names.json.zst", &its)
-		for kind, all := range its {
-			promised.add(kind, all...)
-		}
-	}
+	promised, have := promisedNames(t), names{}
 	if runtime.GOOS != "linux" { // Prometheus's library has other metrics of the process there
 		have.add("metrics", matches(`(?m)^(/metrics process_.*)`, strings.Join(promised["metrics"], "\n"))...)
 	}

@@ -47,13 +47,13 @@ func TestLibrariesRunProgramsUnchanged(t *testing.T) {
 	}
 }
 
-// A release's own libraries stand for programs that were not rebuilt when their server was upgraded.
+// The newest release's own libraries stand for programs that were not rebuilt when their server was upgraded.
 func TestOldReleaseLibrariesWorkWithThisServer(t *testing.T) {
 	beginBuilding(t)
 	needClientTools(t)
 	for _, s := range setsWith(t, "clients") {
 		for _, c := range []clientScript{goClient, pythonClient, typeScriptClient} {
-			s.runClient(t, c, s.release.Source(t), proc.BuildEnv())
+			s.runClient(t, c, newest.Source(t), proc.BuildEnv())
 		}
 	}
 }

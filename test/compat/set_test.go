@@ -25,6 +25,9 @@ func TestMain(m *testing.M) {
 	os.Exit(proc.Main(m))
 }
 
+// newest is the only release whose names, exports and libraries are promised.
+var newest = proc.Releases[len(proc.Releases)-1]
+
 // set is a data directory of a release, with the files that belong to it.
 type set struct {
 	Written time.Time `json:"written"`
@@ -37,8 +40,7 @@ type set struct {
 	EarlierIndex uint64            `json:"earlier_index"`
 	Holds        map[string]string `json:"holds"` // for the reader: the formats that the directory has
 
-	name    string // its path below testdata
-	release *proc.Release
+	name string // its path below testdata
 }
 
 // setsWith returns the sets of all releases that have a file. There must be some.
@@ -48,7 +50,7 @@ func setsWith(t *testing.T, file string) (sets []*set) {
 		further, err := fs.Glob(os.DirFS("testdata"), r.Version+"/*/set.json")
 		testkit.Must(t, err)
 		for _, description := range append([]string{r.Version + "/set.json"}, further...) {
-			s := &set{name: path.Dir(description), release: r}
+			s := &set{name: path.Dir(description)}
 			s.decode(t, "set.json", s)
 			if s.has(t, file) {
 				sets = append(sets, s)
