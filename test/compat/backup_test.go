@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -65,14 +64,12 @@ func TestContinuousBackupIsRestoredAndContinued(t *testing.T) {
 
 		t.Log("Continued by this version, and restored again:")
 		questions, store := s.questions(t, "answers.json.zst"), s.newStore(t)
-		flags := slices.Concat([]string{"--backup-to", vault, "--backup-every=1s"}, key, store)
-		server, n := s.run(t, s.unpack(t, "data.tar.zst"), flags...)
-		n.mustAnswer(questions)
+		n, stop := s.upgrade(t, store, append([]string{"--backup-to", vault, "--backup-every=1s"}, key...)...)
 		written := n.gauge("ayder_log_durable_index")
 		testkit.Eventually(t, "the backup has every write", func() bool {
 			return n.gauge("ayder_backup_index") >= written
 		})
-		testkit.Must(t, server.Stop())
+		stop()
 		s.restored(t, vault, store, time.Now(), key...).mustAnswer(only(questions, func(q question) bool {
 			return q.Lasting && !q.Cleaned
 		}))

@@ -53,17 +53,26 @@ func (s *set) open(t *testing.T, dir fs.FS, now time.Time, flags ...string) (*se
 	return server, n
 }
 
-// run starts the program itself on a data directory, with this machine's disk and clock.
-func (s *set) run(t *testing.T, dir string, flags ...string) (*proc.Server, node) {
+// upgrade is what an operator does, with this machine's disk and clock: check the set's data, start the program itself
+// on it, and ask every question. The returned function stops the server, and checks the data again.
+func (s *set) upgrade(t *testing.T, store []string, flags ...string) (n node, stop func()) {
 	t.Helper()
 	if time.Now().Before(s.soon()) {
 		t.Skip("by this machine's clock, the data is too new")
 	}
+	dir := s.unpack(t, "data.tar.zst")
+	check := append([]string{"check", dir}, store...)
+	mustAyder(t, check...)
 	port, err := testkit.FreePort()
 	testkit.Must(t, err)
 	args, env, n := s.settings(t, fmt.Sprintf("%s:%d", testkit.Loopback, port))
 	n.now = time.Now()
-	return proc.Run(t, proc.Options{Dir: dir, Port: port, Args: append(args, flags...), Env: env}), n
+	server := proc.Run(t, proc.Options{Dir: dir, Port: port, Args: slices.Concat(args, store, flags), Env: env})
+	n.mustAnswer(s.questions(t, "answers.json.zst"))
+	return n, func() {
+		testkit.Must(t, server.Stop())
+		mustAyder(t, check...)
+	}
 }
 
 func only(all []question, keep func(question) bool) []question {
@@ -122,16 +131,12 @@ func TestJobsComeWhenTheyAreDue(t *testing.T) {
 	})
 }
 
-// An operator's upgrade: the program itself, on a real disk and today.
 func TestProgramOpensTheData(t *testing.T) {
 	testkit.Slow(t)
 	eachSet(t, "set.json", func(t *testing.T, s *set) {
-		dir, store := s.unpack(t, "data.tar.zst"), s.newStore(t)
-		check := append([]string{"check", dir}, store...)
-		mustAyder(t, check...)
-		server, n := s.run(t, dir, store...)
-		n.mustAnswer(s.questions(t, "answers.json.zst"))
-		testkit.Must(t, server.Stop())
-		mustAyder(t, check...)
+		if !s.has(t, "vault.tar.zst") { // the test of continuous backups upgrades the others
+			_, stop := s.upgrade(t, s.newStore(t))
+			stop()
+		}
 	})
 }
