@@ -34,14 +34,14 @@ func OpenAPI() *Article { return openAPI() }
 // Page returns the page that is served under a name below /docs, "" being /docs itself; nil: there is none. Any
 // goroutine; the first call makes the page.
 func Page(name string) *Article {
-	if p := find(name); p != nil {
+	if p := pagesByName[name]; p != nil {
 		return p.article()
 	}
 	return nil
 }
 
 // Has reports whether there is a page under a name, without making it.
-func Has(name string) bool { return find(name) != nil }
+func Has(name string) bool { return pagesByName[name] != nil }
 
 // Framed is a page that another package makes, under the name that the list of pages has for it. Its text is HTML.
 func Framed(name, title, text string) *Article {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"html"
 	"io"
+	"io/fs"
 	"net/url"
 	"os"
 	"path"
@@ -94,9 +95,9 @@ var (
 	hrefOf = regexp.MustCompile(` href="([^"]*)"`)
 )
 
-// Every link of every page leads to a page that there is, at an anchor that it has, and no anchor is there twice.
+// servedAnchors has the address of every page and of each of its anchors, none of which may be there twice.
 // (/docs/errors is the server's own; package api tests it.)
-func TestLinksLeadSomewhere(t *testing.T) {
+func servedAnchors(t *testing.T) map[string]bool {
 	anchors := map[string]bool{"/docs/errors": true, "/openapi.json": true}
 	for _, name := range Names() {
 		url := pagesByName[name].url()
@@ -109,6 +110,12 @@ func TestLinksLeadSomewhere(t *testing.T) {
 			}
 		}
 	}
+	return anchors
+}
+
+// Every link of every page leads to a page that there is, at an anchor that it has.
+func TestLinksLeadSomewhere(t *testing.T) {
+	anchors := servedAnchors(t)
 	for _, name := range Names() {
 		for _, m := range hrefOf.FindAllSubmatch(Page(name).Body, -1) {
 			target := html.UnescapeString(string(m[1]))
@@ -122,6 +129,46 @@ func TestLinksLeadSomewhere(t *testing.T) {
 				t.Errorf("%q links to %s, which there is not", name, target)
 			}
 		}
+	}
+}
+
+var (
+	servedAddress = regexp.MustCompile(`\W(/docs/[\w-]+(?:#[\w-]+)?)(?:[^\w/.-]|\.\W)`)
+	markdownFile  = regexp.MustCompile(`\b(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
+	linkingFile   = regexp.MustCompile(`\.(go|js|ts|py|sh|html|ya?ml|md|tmpl)$`)
+)
+
+// Errors, the console, alert rules, openapi.yaml and comments name pages too. A page that moves keeps no old address.
+func TestAddressesInTheTreeLeadSomewhere(t *testing.T) {
+	anchors := servedAnchors(t)
+	err := fs.WalkDir(os.DirFS(".."), ".", func(file string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && slices.Contains([]string{".git", "bin", "dist", "node_modules", "out", "testdata"}, d.Name()):
+			return fs.SkipDir
+		case !linkingFile.MatchString(file) || strings.HasSuffix(file, "_test.go") || file == "CHANGELOG.md":
+			return nil // tests ask for pages that do not exist, and the changelog names those that are gone
+		}
+		for line := range strings.Lines(textOf(t, file)) {
+			if !strings.Contains(line, "docs/") { // most lines, and many times faster
+				continue
+			}
+			for _, m := range servedAddress.FindAllStringSubmatch(line, -1) {
+				if !anchors[m[1]] {
+					t.Errorf("%s names %s, which is not served", file, m[1])
+				}
+			}
+			for _, m := range markdownFile.FindAllStringSubmatch(line, -1) {
+				if _, err := os.Stat("../" + m[1]); err != nil || (m[2] != "" && !hasHeading(t, m[1], m[2])) {
+					t.Errorf("%s names %s, which does not exist", file, m[0])
+				}
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -185,7 +232,7 @@ func TestGuideIsWhole(t *testing.T) {
 			t.Errorf("%s is not in the list of pages", file)
 		}
 		link := "(" + strings.TrimPrefix(file, "docs/") + ")"
-		if !slices.Contains(divided, pagesByFile[file]) && !strings.Contains(textOf(t, "docs/README.md"), link) {
+		if !strings.Contains(textOf(t, "docs/README.md"), link) {
 			t.Errorf("%s is not in docs/README.md", file)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"encoding/base64"
 	"fmt"
 	"html"
-	"slices"
 )
 
 const style = `
@@ -91,14 +90,17 @@ func layout(p *page, c *content) []byte {
 			"<title>%s · Ayder</title><style>%s</style></head>\n<body>\n", html.EscapeString(c.title), style)
 	b.WriteString(
 		"<header><b><a href=\"/docs\">Ayder</a></b> <a class=\"tolist\" href=\"#pages\">All pages</a></header>\n" +
-			"<div class=\"page\">\n")
-	fmt.Fprintf(b, "<main%s>\n", class("divided", slices.Contains(divided, p)))
+			"<div class=\"page\">\n<main>\n")
 	b.WriteString(c.html)
 	b.WriteString("</main>\n<nav id=\"pages\" aria-label=\"Pages\">\n")
 	for _, s := range sections {
 		fmt.Fprintf(b, "<b>%s</b>\n<ul>\n", html.EscapeString(s.label))
 		for _, other := range s.pages {
-			fmt.Fprintf(b, "<li%s>", class("secondary", s.isSecondary(other)))
+			if s.isSecondary(other) {
+				b.WriteString(`<li class="secondary">`) // for the search
+			} else {
+				b.WriteString("<li>")
+			}
 			listed(b, other, other == p, c)
 			b.WriteString("</li>\n")
 		}
@@ -106,14 +108,6 @@ func layout(p *page, c *content) []byte {
 	}
 	b.WriteString("</nav>\n</div>\n<script>" + script + "</script>\n</body></html>\n")
 	return b.Bytes()
-}
-
-// class is the attribute by which the script knows an element, or nothing.
-func class(name string, has bool) string {
-	if !has {
-		return ""
-	}
-	return ` class="` + name + `"`
 }
 
 // listed is a page's line in the list of pages. The one that is shown has its sections below it.

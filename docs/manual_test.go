@@ -156,56 +156,6 @@ func TestNamedFilesExist(t *testing.T) {
 	}
 }
 
-// Links to these addresses are out there, in bookmarks and in older copies of the manual.
-func TestOldAddressesStillWork(t *testing.T) {
-	for name, heading := range map[string]string{
-		"backup": "back-up", "broken-disk": "the-disk-is-broken", "cluster": "upgrade", "moving": "",
-		"api": "", "architecture": "", "benchmarks": "", "changelog": "", "client": "", "comparison": "",
-		"concepts": "", "decisions": "", "deploy": "", "faq": "", "format": "", "operations": "", "reference": "",
-		"console": "", "install": "", "kafka": "", "queues": "", "repair": "", "streams": "",
-		"atomic": "", "compaction": "", "compression": "", "conditions": "", "standby": "", "workers": "",
-		"writers": "", "results": "", "0001-own-loop-evio-fallback": "", "0019-many-loops": "",
-		"0006-tls-beside-the-loops": "", "0022-wait-for-clients-that-come-back": "", "testing": "liveness",
-	} {
-		if !Has(name) || !strings.Contains(string(Page(name).Body), ` id="`+heading) {
-			t.Errorf("/docs/%s is gone, or has no heading %q", name, heading)
-		}
-	}
-}
-
-// Each line of the list has a file and the anchors that it had when it was last released.
-func TestReleasedAnchorsStillWork(t *testing.T) {
-	for line := range strings.Lines(textOf(t, "docs/testdata/anchors.txt")) {
-		fields := strings.Fields(line)
-		p := pagesByFile[fields[0]]
-		if p == nil {
-			t.Fatalf("%s is gone", fields[0])
-		}
-		for _, anchor := range fields[1:] {
-			if !strings.Contains(string(p.article().Body), ` id="`+anchor+`"`) {
-				t.Errorf("%s#%s is gone; add it to renamed in addresses.go", p.url(), anchor)
-			}
-		}
-	}
-}
-
-// A divided page is only for links from outside, and leads on from each of its headings.
-func TestDividedPagesOnlyLeadOn(t *testing.T) {
-	leadsOn := regexp.MustCompile(`^#+ .+\n\n(\[\w+\]\(\S+\)(, |\n$))+$`)
-	for _, p := range divided {
-		for _, section := range strings.Split(textOf(t, p.file), "\n#")[1:] {
-			if !leadsOn.MatchString(section) {
-				t.Errorf("%s has a section that is not just links:\n#%s", p.file, section)
-			}
-		}
-		for _, name := range Names() {
-			if strings.Contains(string(Page(name).Body), ` href="`+p.url()) {
-				t.Errorf("%q links to %s, and not to the new place", name, p.url())
-			}
-		}
-	}
-}
-
 func TestEachSubjectHasItsLimits(t *testing.T) {
 	for _, file := range filesMatching(t, "docs/reference/*.md") {
 		if !hasHeading(t, file, "limits") {

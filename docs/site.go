@@ -1,7 +1,6 @@
 package docs
 
 import (
-	"cmp"
 	"embed"
 	"fmt"
 	"io/fs"
@@ -56,9 +55,6 @@ var (
 	pagesByName = map[string]*page{}
 	pagesByFile = map[string]*page{} // by path in the repository
 )
-
-// find returns the page with a current or former name, or nil.
-func find(name string) *page { return pagesByName[cmp.Or(moved[name], name)] }
 
 // table lists the site's pages in order. A page of the guide or the reference is a Markdown file and a line in the
 // table; decisions are found by themselves. The name is what stands behind /docs/ and never has a slash, so a link
@@ -178,7 +174,7 @@ func init() {
 			p.add()
 		}
 	}
-	for _, p := range slices.Concat(decisions, divided) {
+	for _, p := range decisions {
 		p.add()
 	}
 	pagesByFile["docs/openapi.yaml"] = pagesByName["reference"]
@@ -189,7 +185,7 @@ func init() {
 func (p *page) add() {
 	if p.file != "" {
 		pagesByFile[p.file] = p
-		p.body = func() *content { return p.withFormerAnchors(markdown(p.file)) }
+		p.body = func() *content { return markdown(p.file) }
 	}
 	if p.body == nil {
 		return

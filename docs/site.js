@@ -109,12 +109,6 @@ function addSearch() {
   });
 }
 
-// On a page that has been divided, each heading is followed by links to its new places. If there is one, go there.
-function followOldAddress() {
-  const links = document.getElementById(location.hash.slice(1))?.nextElementSibling?.querySelectorAll('a');
-  if (links?.length === 1) location.replace(links[0].href);
-}
-
 // The list of pages is longer than most screens, and scrolls by itself where it stands beside the text.
 function showPlaceInList() {
   const list = document.querySelector('nav');
@@ -122,7 +116,6 @@ function showPlaceInList() {
   if (current) list.scrollTop = current.offsetTop - list.clientHeight / 2;
 }
 
-if (document.querySelector('main.divided')) followOldAddress();
 showPlaceInList();
 addCopyButtons();
 addSearch();

@@ -79,10 +79,3 @@ func (p *tab) firstResults(query string) []string {
 	return strings.Fields(
 		p.ask(`[...document.querySelectorAll('#results a')].slice(0, 3).map((a) => a.getAttribute('href')).join(' ')`))
 }
-
-func TestManualFollowsAnOldAddress(t *testing.T) {
-	p, s := newTab(t), server(t)
-	p.do(chromedp.Navigate("http://" + s.Addr + "/docs"))
-	p.run(`setTimeout(() => location.assign('/docs/behaviour#series-of-polls'))`)
-	p.until(`location.pathname + location.hash === '/docs/reference-consuming#series-of-polls'`)
-}
