@@ -1,6 +1,5 @@
 #!/bin/sh
 # Installs what builds and checks the clients, and keeps the wheels with which tests install the Python one offline.
-# That of release 0.3.0 needs h11.
 set -eu
 cd "$(dirname "$0")"
 npm ci --no-audit --no-fund --loglevel=error --prefix typescript
@@ -9,5 +8,5 @@ cmp -s requirements.txt $tools/requirements.txt && exit
 export PIP_QUIET=1 PIP_DISABLE_PIP_VERSION_CHECK=1
 python3 -m venv --clear $tools
 $tools/bin/pip install -r requirements.txt
-$tools/bin/pip download --dest $tools/wheels -c requirements.txt flit_core h11
+$tools/bin/pip download --dest $tools/wheels -c requirements.txt flit_core
 cp requirements.txt $tools

@@ -1,8 +1,8 @@
-// Oldtests runs a release's own tests of the libraries and the command line, unchanged, against newer code. Today's
-// tests change with the code, so they cannot show that a program written for the release has stopped working.
+// Oldtests runs the latest release's own tests of the libraries and the command line, unchanged, against newer code.
+// Today's tests change with the code, so they cannot show that a program written for the release has stopped working.
 //
 //	clients/install.sh
-//	go run ./tools/oldtests [-release COMMIT] [-code CHECKOUT] [-run PATTERN] [PACKAGE...]
+//	go run ./tools/oldtests [-code CHECKOUT] [-run PATTERN] [PACKAGE...]
 //
 // It works on a copy of the checkout. skips.txt lists the tests that are known to fail, and why.
 package main
@@ -34,23 +34,22 @@ var latest = proc.Releases[len(proc.Releases)-1]
 
 func main() {
 	log.SetFlags(0)
-	release := flag.String("release", latest.Commit, "the `commit` whose tests run")
 	code := flag.String("code", ".", "the `checkout` that is tested")
 	pattern := flag.String("run", "", "run only the Go tests whose names match this `pattern`")
 	flag.Parse()
-	if err := run(*release, *code, *pattern, flag.Args()); err != nil {
+	if err := run(*code, *pattern, flag.Args()); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run(release, code, pattern string, dirs []string) error {
+func run(code, pattern string, dirs []string) error {
 	chosen := slices.DeleteFunc(slices.Clone(suites), func(s suite) bool {
 		return len(dirs) > 0 && !slices.Contains(dirs, s.dir)
 	})
 	if len(chosen) < len(dirs) {
 		return fmt.Errorf("the packages must be among %v", suites)
 	}
-	skips, err := parseSkips(skipsText, latest.Version)
+	skips, err := parseSkips(skipsText)
 	if err != nil {
 		return err
 	}
@@ -59,13 +58,11 @@ func run(release, code, pattern string, dirs []string) error {
 		return err
 	}
 	defer os.RemoveAll(scratch)
-	t, err := assemble(scratch, release, code)
+	t, err := assemble(scratch, code)
 	if err != nil {
 		return err
 	}
-	if t.commit == latest.Commit {
-		t.skips = skips
-	}
+	t.skips = skips
 	failures := []error{t.checkSkipsExist()}
 	for _, s := range chosen {
 		failures = append(failures, t.test(s, pattern))

@@ -31,7 +31,7 @@ func (t *tree) test(s suite, pattern string) error {
 		names = slices.DeleteFunc(names, func(name string) bool { return name == k.test })
 		failures = append(failures, t.checkFails(k))
 	}
-	fmt.Printf("%s: %d tests of %.7s\n", s.dir, len(names), t.commit)
+	fmt.Printf("%s: %d tests of %s\n", s.dir, len(names), latest.Version)
 	t.ran += len(names)
 	cmd := t.goTest(s.dir, "20m", "^("+strings.Join(names, "|")+")$/"+subtests)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr

@@ -15,19 +15,17 @@ var skipsText string
 // skip names a test of the latest release that must fail. Without a test, it names a Go file that must not compile.
 type skip struct{ file, test string }
 
-func parseSkips(text, version string) (skips []skip, err error) {
+func parseSkips(text string) (skips []skip, err error) {
 	for line := range strings.Lines(text) {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
 		}
 		fields := strings.Split(line, " | ")
-		if len(fields) != 3 {
-			return nil, fmt.Errorf("skips.txt: want RELEASE | FILE TEST | REASON: %s", line)
+		if len(fields) != 2 {
+			return nil, fmt.Errorf("skips.txt: want FILE TEST | REASON: %s", line)
 		}
-		file, test, _ := strings.Cut(fields[1], " ")
-		switch reason := fields[2]; {
-		case fields[0] != version:
-			return nil, fmt.Errorf("skips.txt is stale: the latest release is %s: %s", version, line)
+		file, test, _ := strings.Cut(fields[0], " ")
+		switch reason := fields[1]; {
 		case !strings.HasPrefix(reason, "internals: ") && !strings.HasPrefix(reason, "wrong result: "):
 			return nil, fmt.Errorf(`skips.txt: a reason begins with "internals: " or "wrong result: ": %s`, line)
 		case test == "" && !strings.HasSuffix(file, "_test.go"):

@@ -9,13 +9,11 @@ import (
 	"ayder/test/testkit"
 )
 
-func TestSkipsNeedTheLatestReleaseAndAReason(t *testing.T) {
-	_, err := parseSkips(skipsText, latest.Version)
+func TestSkipsNeedAReason(t *testing.T) {
+	_, err := parseSkips(skipsText)
 	testkit.Must(t, err)
-	for _, line := range []string{
-		"2 | a.py test_a", "1 | a.py test_a | internals: gone", "2 | a.py test_a | flaky", "2 | a.py | internals: gone",
-	} {
-		if _, err := parseSkips(line, "2"); err == nil {
+	for _, line := range []string{"a.py test_a", "a.py test_a | flaky", "a.py | internals: gone"} {
+		if _, err := parseSkips(line); err == nil {
 			t.Errorf("%q is accepted", line)
 		}
 	}

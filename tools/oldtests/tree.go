@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 
 	"ayder/test/testkit/proc"
 )
@@ -16,7 +15,6 @@ import (
 type tree struct {
 	dir, code, release string // the copy, and the two directories that it is made of
 	hooks              string // the directory of the files that apply skips in Python and Node
-	commit             string // the release's
 	skips              []skip
 	ran                int
 }
@@ -43,24 +41,21 @@ const assembleScript = `
 	ln -s "$root"/bin/* bin
 	ln -s "$root/clients/typescript/node_modules" clients/typescript`
 
-func assemble(scratch, release, code string) (*tree, error) {
+func assemble(scratch, code string) (*tree, error) {
 	root, err := proc.ModuleRoot()
 	if err != nil {
 		return nil, err
 	}
-	commit, err := exec.Command("git", "rev-parse", "--verify", release+"^{commit}").CombinedOutput()
-	if err != nil {
-		return nil, fmt.Errorf("find the commit %s: %w: %s", release, err, commit)
-	}
 	t := &tree{
 		dir: filepath.Join(scratch, "tree"), code: code, release: filepath.Join(scratch, "release"),
-		hooks: filepath.Join(root, "tools/oldtests"), commit: strings.TrimSpace(string(commit)),
+		hooks: filepath.Join(root, "tools/oldtests"),
 	}
 	cmd := exec.Command("bash", "-euo", "pipefail", "-c", assembleScript, "assemble")
 	for _, s := range suites {
 		cmd.Args = append(cmd.Args, s.dir)
 	}
-	cmd.Env = append(cmd.Environ(), "root="+root, "code="+code, "tree="+t.dir, "release="+t.release, "commit="+t.commit)
+	cmd.Env = append(cmd.Environ(),
+		"root="+root, "code="+code, "tree="+t.dir, "release="+t.release, "commit="+latest.Commit)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("copy the code and the tests: %w\n%s", err, out)
 	}
