@@ -31,29 +31,23 @@ func TestApplicationsTestsPassUnchanged(t *testing.T) {
 	}
 }
 
-func TestGoClientProgramsRunUnchanged(t *testing.T) {
-	beginBuilding(t)
-	for _, s := range setsWith(t, "clients") {
-		s.runClient(t, goClient, moduleRoot(t), nil)
-	}
-}
-
 func TestLibrariesRunProgramsUnchanged(t *testing.T) {
 	beginBuilding(t)
-	needClientTools(t)
-	for _, s := range setsWith(t, "clients") {
-		s.runClient(t, pythonClient, moduleRoot(t), nil)
-		s.runClient(t, typeScriptClient, moduleRoot(t), nil)
-	}
+	runClients(t, moduleRoot(t), nil)
 }
 
 // The newest release's own libraries stand for programs that were not rebuilt when their server was upgraded.
 func TestOldReleaseLibrariesWorkWithThisServer(t *testing.T) {
 	beginBuilding(t)
+	runClients(t, newest.Source(t), proc.BuildEnv())
+}
+
+// runClients runs the programs of every set with the libraries in a source tree.
+func runClients(t *testing.T, source string, env []string) {
 	needClientTools(t)
 	for _, s := range setsWith(t, "clients") {
 		for _, c := range []clientScript{goClient, pythonClient, typeScriptClient} {
-			s.runClient(t, c, newest.Source(t), proc.BuildEnv())
+			s.runClient(t, c, source, env)
 		}
 	}
 }
