@@ -303,9 +303,9 @@ class Client:
     ) -> Producer:
         """Returns a producer that batches in the background. With `partition`, that one gets all messages.
 
-        `in_flight` batches may be under way at once, and keep their order. A rocket topic or an older server gets one
-        at a time. `batch_bytes` limits the size of a request, unless a single message is larger. The producer holds
-        `in_flight` times as much, and one batch more.
+        `in_flight` batches may be under way at once, and keep their order. A rocket topic gets one at a time.
+        `batch_bytes` limits the size of a request, unless a single message is larger. The producer holds `in_flight`
+        times as much, and one batch more.
 
         `on_failure` gets each message that is refused or uncertain, and the producer goes on with the others. It is
         called on another thread, for one message at a time and in their order, before a flush that covers it returns.

@@ -5,8 +5,6 @@ import threading
 from collections.abc import Callable
 from time import monotonic
 
-from ._errors import ServerError
-from ._fallback import Fallback
 from ._io import Signal
 from ._pages import Offsets
 from ._progress import Progress
@@ -26,7 +24,6 @@ class Committer:
         self._transport, self._progress, self._resets, self._call_for = transport, progress, resets, call_for
         self._due, self._due_at = Signal(), 0.0  # Only `run` replaces the signal, before it looks at the progress.
         self._busy_until = -math.inf  # The loop sets it. Until then, records may become done without a signal.
-        self._no_linger = Fallback()  # Only `run` uses it.
 
         self._lock = threading.RLock()  # This is for the rest.
         self.failure: Exception | None = None  # A commit in the background has failed, and none follows there.
@@ -93,15 +90,8 @@ class Committer:
         if not offsets:
             return
         call = self._call_for(offsets)
-        call.stop = overtaken
-        if not self._no_linger.active:
-            call.query, call.wait = {"linger_ms": LINGER_MS}, LINGER_MS / 1000
-        try:
-            await self._request(call, offsets)
-        except ServerError as refusal:
-            if not (call.query and self._no_linger.begin_after(refusal)):
-                raise
-            await self._commit_lingering(offsets, overtaken)
+        call.stop, call.query, call.wait = overtaken, {"linger_ms": LINGER_MS}, LINGER_MS / 1000
+        await self._request(call, offsets)
 
     async def _request(self, call: Call, offsets: Offsets, meanwhile: Callable[[], None] | None = None) -> None:
         joins, request = self._joins, Request(self._transport, call)

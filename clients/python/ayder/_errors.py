@@ -114,6 +114,13 @@ def refusal(status: int, body: bytes) -> ServerError:
     return (CasMismatchError if details.get("error") == "cas_mismatch" else ServerError)(status, details)
 
 
+def old_server(cause: ServerError | str) -> AyderError:
+    """Returns the error for a server that refuses or lacks something on which the library relies."""
+    error = AyderError(f"this library needs a server of version 0.8.0 or newer: {cause}")
+    error.__cause__ = cause if isinstance(cause, ServerError) else None
+    return error
+
+
 def stopped(cause: Exception, uncertain: bool, stored: int, failures: list[Failure]) -> StoppedError:
     """Returns an error that is still caught where its cause is."""
     kinds: dict[type[Exception], type[StoppedError]] = {

@@ -13,7 +13,6 @@ from time import monotonic
 
 from ._compression import Bandwidth, codec, expand
 from ._errors import ServerError, log
-from ._fallback import Fallback
 from ._format import Trial, UndecodableError
 from ._http import OVERDUE_SECONDS, Connection, NotYetError
 from ._pace import GROWTH, PAGE_MESSAGES, Pace
@@ -22,7 +21,7 @@ from ._transport import Attempts, Call, Transport
 from ._values import to_ms
 
 JSON_TYPE = "application/json"
-PAGE_TYPES = f"{BINARY_TYPE};extra=binary, {JSON_TYPE};q=0.9"  # Older servers answer JSON.
+PAGE_TYPES = f"{BINARY_TYPE};extra=binary, {JSON_TYPE};q=0.9"
 STREAM_TYPE = BINARY_TYPE + "s"
 FRAME = struct.Struct("<II")  # In a stream, each page follows its size and the milliseconds since the first was sent.
 SENT_MS_MASK = 0xFFFFFF  # The byte above names the codec.
@@ -45,7 +44,7 @@ class Feed:
         self._pages = deque[Page]()
         self._taken_at = 0.0
         self._stream_seconds = STREAM_SECONDS_FIRST
-        self._only_polls = Fallback()
+        self._polls_until = -math.inf  # A proxy has held a stream back.
         self._bandwidth = Bandwidth()
 
     @property
@@ -60,14 +59,7 @@ class Feed:
     async def take(self, until: float) -> Page | None:
         """Returns None at that time, or if it has become idle. After an error it must be dropped."""
         while (response := self._response) and not self._pages:
-            try:
-                last = await response.receive(self._pages, until)
-            except ServerError as refusal:
-                if not (response.call.query["stream_ms"] and self._only_polls.begin_after(refusal)):
-                    raise
-                await self._send(response.call, binary=True)
-                continue
-            if not last:
+            if not (last := await response.receive(self._pages, until)):
                 break
             self._response = None
             self._learn_from(response)
@@ -103,8 +95,8 @@ class Feed:
         self._pages.clear()
 
     async def _send(self, call: Call, binary: bool) -> None:
-        """Only a binary page shows that the server takes a high limit, and may stream."""
-        streams = binary and call.wait > 0 and not self._only_polls.active
+        """High limits and streams are for binary pages, so one of those has to get through first."""
+        streams = binary and call.wait > 0 and monotonic() >= self._polls_until
         call.query["limit"] = self._pace.limit if binary else min(self._pace.limit, PAGE_MESSAGES)
         call.query["max_bytes"] = self._pace.max_bytes
         call.query["stream_ms"] = to_ms(self._stream_seconds) if streams else None
@@ -118,7 +110,7 @@ class Feed:
             response.size + response.saved, (monotonic() - response.answered_at) * ratio, response.is_stream
         )
         if response.late and self._stream_seconds == STREAM_SECONDS_FIRST:
-            self._only_polls.begin(BUFFERED_SECONDS)
+            self._polls_until = monotonic() + BUFFERED_SECONDS
         elif response.late:  # It may have been a hitch.
             self._stream_seconds = STREAM_SECONDS_FIRST
         elif response.lasted >= self._stream_seconds / 2:

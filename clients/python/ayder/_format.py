@@ -1,4 +1,4 @@
-"""When batches and pages go as plain text, because a gateway or an older server does not pass their binary form.
+"""When batches and pages go as plain text, because a gateway does not pass their binary form.
 
 All libraries have the same rules, and test/clients/format_test.go has the cases:
 
@@ -8,13 +8,15 @@ All libraries have the same rules, and test/clients/format_test.go has the cases
   unknown, so that has to happen twice in a row.
 """
 
+import math
 import os
+from time import monotonic
 
 from ._classify import is_gateway_error, may_have_effect
 from ._errors import ServerError
-from ._fallback import Fallback
 
 PLAIN_TEXT_VARIABLE = "AYDER_PLAIN_TEXT"  # It is `plain_text` for a program that cannot be changed.
+TEXT_SECONDS = 60  # The binary form is tried again after this long.
 
 
 class UndecodableError(ConnectionError):
@@ -27,13 +29,13 @@ class Format:
     def __init__(self, what: str, plain_text: bool) -> None:
         self.what = what
         self.suspect = False  # Text has succeeded where binary had failed, and binary has not succeeded since.
-        self.only_text = Fallback()
+        self.text_until = -math.inf
         self.warned = False
         self._plain_text = plain_text or os.environ.get(PLAIN_TEXT_VARIABLE, "") not in ("", "0", "false")
 
     @property
     def allows_binary(self) -> bool:
-        return not (self._plain_text or self.only_text.active)
+        return not self._plain_text and monotonic() >= self.text_until
 
 
 class Trial:
@@ -70,7 +72,7 @@ class Trial:
             learned.suspect = not self.binary
         if self.binary or not (self._cause and (self._refused or self._retest)):
             return None
-        learned.only_text.begin()
+        learned.text_until = monotonic() + TEXT_SECONDS
         if learned.warned:
             return None
         learned.warned = True

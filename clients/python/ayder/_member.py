@@ -17,7 +17,6 @@ from ._classify import is_outage
 from ._committer import Committer
 from ._ends import Ends
 from ._errors import AyderError, ClosedError, ServerError, log
-from ._fallback import Fallback
 from ._feed import Feed
 from ._io import Changes, Signal
 from ._loops import Loop
@@ -29,15 +28,7 @@ from ._resets import Resets
 from ._transport import CLEANUP_SECONDS, POLL_SECONDS, WARN_SECONDS, Call, Transport
 from ._values import Record, to_ms
 
-PARTITIONS_LOST = (
-    "fenced",
-    "diverged",
-    "unknown_member",
-    "unknown_group",
-    "unknown_topic",
-    "unknown_partition",
-    "unknown_field",  # A server that was downgraded refuses histories.
-)
+PARTITIONS_LOST = ("fenced", "diverged", "unknown_member", "unknown_group", "unknown_topic", "unknown_partition")
 STEP_SECONDS = 0.01  # A loop yields records for this long without asking its member.
 GRACE_SECONDS = 1.0  # A member whose loop has ended stays this long, for the next loop to take it over.
 COMMITTED_PAGE_MESSAGES = 100  # A page that is committed as a whole is short, because a crash repeats it.
@@ -83,8 +74,6 @@ class Member:
         most = COMMITTED_PAGE_MESSAGES if group.commit_each_page else BINARY_PAGE_MESSAGES
         self._feed = Feed(transport, Pace(group.session, group.size, most))
         self._ends = Ends(self._membership, ends)
-        self._no_series = Fallback()
-        self._each_page, self._wait = group.commit_each_page, group.wait  # An old server changes these.
         self._started = self._joined = False
         self._generation = 0  # A poll with it hands over what it has revoked. Commits read it too.
         self._has_offset = set[str]()  # The group is known to have an offset in these topics, or this pattern.
@@ -240,7 +229,7 @@ class Member:
 
     async def _take_page(self) -> bool:
         """Tells whether one has come before the open batch was due."""
-        if self._each_page:
+        if self._group.commit_each_page:
             await self._flush()
         if self._feed.idle:
             if self._group.until_end and await self._ends.find():
@@ -255,7 +244,8 @@ class Member:
             page = await self._feed.take(self._batch_due_at())
         except ServerError as refusal:
             self._feed.drop()
-            self._handle_refusal(refusal)
+            if refusal.code != "page_unknown":
+                raise
             return False
         if page:
             await self._handle_page(page)
@@ -269,14 +259,13 @@ class Member:
             return self._poll(page.token, page.generation, ahead) if in_series and (page.truncated or ahead) else None
 
         generation, wait = self._generation, min(POLL_SECONDS, self._group.session / 3)
-        ahead = 0 if self._each_page else wait  # A stream would make a page, and so a commit, of each message.
+        ahead = 0 if self._group.commit_each_page else wait  # A stream would make a page of each message.
         if self._group.until_end:
             wait, ahead = self._ends.wait, 0
         if self._feed.token:
             first = self._poll(self._feed.token, generation, wait)
         else:
-            after = None if self._no_series.active else "start"
-            first = self._poll(after, generation, wait, self._progress.beyond_commit("read"))
+            first = self._poll("start", generation, wait, self._progress.beyond_commit("read"))
         self._membership.forget_changes()
         await self._feed.begin(first, following)
 
@@ -285,21 +274,6 @@ class Member:
         call.query = {"member": self._membership.id, "generation": generation, "wait_ms": to_ms(wait), "after": after}
         call.wait, call.stop, call.fetches = wait, self._interrupt, True
         return call
-
-    def _handle_refusal(self, refusal: ServerError) -> None:
-        """Returns if the feed only has to begin again."""
-        if refusal.code == "page_unknown" or self._no_series.begin_after(refusal):
-            return
-        if refusal.status != 405:
-            raise refusal
-        # This server reads only from the group's offsets, so the member may hold nothing when it polls.
-        if self._wait:
-            self._warn("batches do not wait to fill, because that needs a server of version 0.4.0")
-            self._wait = self._due_at = 0
-        elif self._each_page or not (self._group.auto_commit and self._group.auto_done):
-            raise AyderError("reading on without a commit needs a server of version 0.4.0 or newer") from refusal
-        else:
-            self._each_page = True
 
     async def _handle_page(self, page: Page) -> None:
         if page.added:
@@ -381,7 +355,7 @@ class Member:
     def _fill_batch(self) -> None:
         if (page := self._page) and page.left:
             if not self._open:
-                self._due_at = monotonic() + self._wait
+                self._due_at = monotonic() + self._group.wait
             start, count = page.taken, min(self._group.size - len(self._open), page.left)
             records = list(islice(page.take(Deadline(math.inf)), count))
             self._progress.read(page.between(start, page.taken), records)

@@ -92,7 +92,7 @@ class GroupPartition(NamedTuple):
 
 
 def _partition_of(row: Any) -> GroupPartition:
-    committed = row["next_offset"] - row["lag"]  # Unlike the committed offset, these two mean the same on every server.
+    committed = row["next_offset"] - row["lag"]
     handled = committed if committed > row.get("earliest_offset", 0) else row.get("committed_offset") or 0
     return GroupPartition(place_of(row), row["next_offset"], committed, handled)
 
@@ -131,13 +131,7 @@ class Membership:
         # A topic that has appeared since the first join has only new messages.
         if (start := group.start) != "earliest" and not self.joined:
             fields["start"] = start if isinstance(start, str) else {"ts_ms": max(0, round(start.timestamp() * 1000))}
-        try:
-            generation = await self._renew("/join", fields)
-        except ServerError as error:
-            if error.code == "unknown_field":
-                option, version = ("start", "0.4.0") if group.pattern is None else ("a pattern", "0.7.0")
-                raise AyderError(f"{option} needs a server of version {version} or newer") from error
-            raise
+        generation = await self._renew("/join", fields)
         self.joined = True
         return generation
 

@@ -2,7 +2,7 @@
 
 PACE_SECONDS = 0.5  # A response has what the program handles in this time.
 PAGE_MESSAGES = 1000
-BINARY_PAGE_MESSAGES = 16384  # The oldest servers refuse it, so it is only for those that are known to be new.
+BINARY_PAGE_MESSAGES = 16384
 PAGE_BYTES_MIN, PAGE_BYTES_FIRST, PAGE_BYTES_MAX = 8 << 10, 32 << 10, 4 << 20
 GROWTH = 4  # A response is at most this many times as large, or as long, as the one before.
 

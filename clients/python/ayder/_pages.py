@@ -186,7 +186,7 @@ def _headers(extras: Iterable[bytes], all_flags: Iterable[int]) -> Iterator[dict
         if len(extra) == size and flags == last_flags and extra[:value_at] == start:
             headers[name] = extra[value_at:]
             yield headers.copy()
-        elif not flags & BINARY_EXTRA:  # Older servers write JSON.
+        elif not flags & BINARY_EXTRA:  # A proxy may drop the parameter of Accept that asks for binary ones.
             yield headers_in(json.loads(extra.decode())) if extra else None
         elif pairs := header_pairs(extra, flags):
             name, value_at = pairs[-1][0], len(extra) - len(pairs[-1][1])

@@ -10,7 +10,7 @@ from functools import partial
 from time import monotonic
 from typing import Any
 
-from ._errors import AyderError, ClosedError, Reject, ServerError, log
+from ._errors import AyderError, ClosedError, Reject, ServerError, log, old_server
 from ._io import BackgroundTask, CancelledHandlerError, Signal, Task, WrongHandlerError
 from ._transport import CLEANUP_SECONDS, POLL_SECONDS, Budget, Call, Transport, path_of
 from ._values import Job, record_fields, to_ms
@@ -53,7 +53,6 @@ class Worker:
         self._takes_over = Signal()
         self._verdicts_over = Signal()
         self._takes: set[int] = set()  # These are the ids of the calls.
-        self._acks_alone = False  # The server is older.
         self._running: set[Lease] = set()
         self._supervisor: Task | None = None
         self._errors: list[Exception] = []
@@ -140,6 +139,9 @@ class Worker:
                 taken = await self._take(POLL_SECONDS, self._takes_over)
                 while taken:
                     fields = taken.pop(0)
+                    if "id" not in fields:  # A worker that is stopping gives the job back, with its attempt.
+                        self._errors.append(old_server("a job has no id"))
+                        self._stopping.set()
                     record = record_fields(self._topic, fields)
                     job = Job(attempt=fields["attempt"], group=self._group, receipt=fields["receipt"], **record)
                     object.__setattr__(job, "_id", fields.get("id"))
@@ -212,18 +214,15 @@ class Worker:
     async def _ack_and_take(self, lease: Lease) -> bool:
         """Acknowledges a job with a take, which saves the server a sync. Returns False for a stale receipt."""
         receipt, linger = lease.job.receipt, ACK_LINGER_SECONDS
-        if not (self._acks_alone or self._stopping.is_set):
-            try:
-                lease.next_jobs = await self._take(linger, self._verdicts_over, ack=receipt, linger_ms=to_ms(linger))
-            except ServerError as error:
-                if error.code == "stale_receipt":
-                    return False
-                if error.code != "unknown_parameter":
-                    raise
-                self._acks_alone = True
-            else:
-                return True
-        return await self._tell("ack", self._verdicts_over, receipt=receipt)
+        if self._stopping.is_set:
+            return await self._tell("ack", self._verdicts_over, receipt=receipt)
+        try:
+            lease.next_jobs = await self._take(linger, self._verdicts_over, ack=receipt, linger_ms=to_ms(linger))
+        except ServerError as error:
+            if error.code != "stale_receipt":
+                raise
+            return False
+        return True
 
     async def _tell(self, verb: str, stop: Signal, deadline: float = math.inf, **query: object) -> bool:
         """Returns False for a stale receipt."""

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from inspect import isawaitable
 from typing import Any
 
-from ._errors import ServerError, log
+from ._errors import ServerError, log, old_server
 from ._pages import NO_OFFSET, Offset, Page, Place
 from ._progress import Progress
 from ._transport import Call, Transport, path_of
@@ -42,7 +42,9 @@ async def check_offset(transport: Transport, topic: str, partition: int, at: Off
     except ServerError as error:
         if error.code == "diverged":
             return resets_in(error.details)[0]
-        if error.code not in ("offset_gone", "unknown_parameter"):  # An older server knows no histories.
+        if error.code == "unknown_parameter":
+            raise old_server(error) from error
+        if error.code != "offset_gone":
             raise
     return None
 

@@ -20,7 +20,7 @@ NAME_BYTES_MAX, DELAY_MS_MAX = 2**16 - 1, 2**63 - 1  # The layout holds no more.
 LINE_BYTES, NULL_LINE_BYTES, KEY_BYTES, DELAY_BYTES, HEADERS_BYTES, PAIR_BYTES = 17, 14, 13, 12, 17, 6
 
 # An encoded message is the size of its line, the end of its row, and its data. Limits count that size, so that they
-# hold with an older server. It is one object because a full producer can queue half a million.
+# hold in plain text too. It is one object because a full producer can queue half a million.
 Encoded = bytes
 PREFIX, LINE_SIZE = struct.Struct("<IIIII"), struct.Struct("<I")
 ROW_START = bytes(ROW.size - (PREFIX.size - LINE_SIZE.size))

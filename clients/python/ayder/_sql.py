@@ -11,7 +11,7 @@ from decimal import Decimal
 from numbers import Integral
 from typing import Any
 
-from ._errors import AyderError, ServerError, log
+from ._errors import AyderError, ServerError, log, old_server
 from ._transport import Call, Transport
 from ._values import to_ms
 
@@ -84,8 +84,7 @@ async def run_sql(
         got = await transport.do(call)
     except ServerError as error:
         if error.code == "not_found":
-            message = "this server has no SQL, and needs an upgrade"
-            raise ServerError(error.status, error.details | {"message": message}) from error
+            raise old_server(error) from error
         if "line" in error.details and "column" in error.details:
             raise SQLError(error.status, error.details) from None
         raise

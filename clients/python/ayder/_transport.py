@@ -16,7 +16,7 @@ from typing import Any, Protocol
 from urllib.parse import quote
 
 from ._classify import RETRIED, failed_on_the_way, may_be_permanent, may_have_effect
-from ._errors import AyderError, ClosedError, ServerError, UnavailableError, UncertainError, log, refusal
+from ._errors import AyderError, ClosedError, ServerError, UnavailableError, UncertainError, log, old_server, refusal
 from ._format import Format, Trial
 from ._http import Connection, Server, WaitLimits
 from ._io import IO, BackgroundTask, Ready, Signal
@@ -34,6 +34,7 @@ KEY_SECONDS = 30 * 60  # This is half of the time for which a server remembers a
 OUTAGE_WARN_SECONDS = 5  # This is longer than a failover.
 UPLOAD_BYTES_PER_SECOND_MIN = 64 << 10
 FAILED_PRODUCERS_MAX = 16  # A client keeps the errors of so many for its close. All are in the log.
+OF_OLD_SERVERS = ("unknown_parameter", "unknown_field", "method_not_allowed")
 UNRESERVED = re.compile(r"[-.~\w]*", re.ASCII)
 
 
@@ -329,6 +330,9 @@ class Attempts:
         if call.trial and call.trial.changes_format(error, self._connected):
             self._sent = False
             return
+        # A reader or worker sends only the library's own parameters and fields, so none is mistyped.
+        if call.budget and isinstance(error, ServerError) and error.code in OF_OLD_SERVERS:
+            raise old_server(error) from error
         again = self._classify(error)
         try:
             self._renewed = isinstance(error, ServerError) and error.status == 401 and await self._renew_token()

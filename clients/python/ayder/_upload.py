@@ -18,7 +18,7 @@ class Uploads:
 
     def __init__(self, io: IO, plain_text: bool) -> None:
         self.io, self.bandwidth = io, Bandwidth()
-        self.offered = False  # An old follower relays a new leader's offer, and yet refuses binary batches.
+        self.offered = False  # A gateway or a mock that makes no offer gets only lines.
         self.format = Format("batches", plain_text)
 
     @property

@@ -78,7 +78,7 @@ class RecordSlots:
         return vars(self).copy()
 
     def __setstate__(self, state: dict[str, Any]) -> None:
-        for name, value in ({"history": None} | state).items():  # Older versions have pickled none.
+        for name, value in state.items():
             object.__setattr__(self, name, value)
 
     __dict__: Any = property(lambda self: {each.name: getattr(self, each.name) for each in dataclasses.fields(self)})
@@ -89,7 +89,7 @@ class Record(RecordSlots):
     """A stored message. Of a repeated header it has the last value. Only `follow` sets `cursor`.
 
     `history` names the log that the offset belongs to: store it with the offset, for `check_offset`. It is opaque, and
-    may differ when a message is read again. Jobs and older servers have none.
+    may differ when a message is read again. Jobs have none.
     """
 
     __slots__ = ()
@@ -150,8 +150,8 @@ class Job(Record):
     def id(self) -> str:
         """The key by which to drop repeats: it is the same in every attempt, and no other message has it.
 
-        Partition and offset are no such key, because a restore uses them again. With an older server, and in a job
-        that the program has made, it consists of those.
+        Partition and offset are no such key, because a restore uses them again. In a job that the program has made,
+        it consists of those.
         """
         return getattr(self, "_id", None) or f"{self.topic}/{self.partition}/{self.offset}"
 

@@ -16,8 +16,7 @@ from typing import NamedTuple
 
 from ._batch import Batch, State
 from ._classify import is_gateway_error
-from ._errors import AyderError, ClosedError, Failure, NotSentError, ServerError, UncertainError, log
-from ._fallback import Fallback
+from ._errors import AyderError, ClosedError, Failure, NotSentError, ServerError, UncertainError, log, old_server
 from ._io import BackgroundTask, Changes, Exchanges, Signal
 from ._pipelining import Pipelining
 from ._rows import LINE_SIZE, Encoded
@@ -36,7 +35,8 @@ from ._transport import (
 IN_FLIGHT_DEFAULT = 16
 BATCH_BYTES_DEFAULT = 512 << 10
 BATCH_MESSAGES_MAX = 100_000  # This is the server's limit for a batch that is routed by key.
-OF_NAMING = ("unknown_parameter", "not_upgraded", "bad_parameter")  # A proxy may drop the session's header.
+OF_NAMING = ("not_upgraded", "bad_parameter")  # A node may be silent, or a proxy may drop the session's header.
+ALONE_SECONDS = 60  # After such a refusal, no batch names another for this long.
 OF_ONE_MESSAGE = ("bad_ndjson", "bad_key", "bad_message_header", "key_required", "needs_sealed")
 
 
@@ -89,7 +89,7 @@ class Window:
         self._taken = self._ended = 0
         self._wake = Signal()
         self._policy = Pipelining(settings.in_flight, settings.batch_bytes, transport.timeout)
-        self._alone = Fallback()  # No batch names another, because the server has refused that.
+        self._alone_until = -math.inf
         self._last_session: Session | None = None  # The oldest batch may have named its call.
         self._stall_at = math.inf  # The next response is due by then.
         self._warned_at = -math.inf
@@ -189,7 +189,7 @@ class Window:
         """Lets the batches leave that may, and returns the seconds until the next turn."""
         before: Batch | None = None
         for index in range(self._policy.limit):
-            if self.causes or (before and (not before.key or self._alone.active)):
+            if self.causes or (before and (not before.key or monotonic() < self._alone_until)):
                 break
             if index == len(self.batches):
                 self._wake_at = 0  # Senders append first and look at this second, so this does the reverse.
@@ -291,7 +291,9 @@ class Window:
             if not named:
                 batch.state, batch.error = State.FAILED, error
             elif isinstance(error, ServerError) and error.code in OF_NAMING:
-                self._alone.begin()
+                self._alone_until = monotonic() + ALONE_SECONDS
+            elif isinstance(error, ServerError) and error.code == "unknown_parameter":
+                self.stop(old_server(error))
             elif isinstance(error, ServerError) and error.status == 429:  # The limit may be a gateway's.
                 self._transport.quota.note(True)
 

@@ -54,4 +54,4 @@ def ack(job: Job) -> Op:
 
 def _key(namespace: str, key: bytes | str, cas: int | None, history: str | None) -> dict[str, Any]:
     fields = {"namespace": namespace, "key_b64": to_base64(key, "a key"), "cas": cas}
-    return {**fields, "history": history} if history else fields  # Older servers refuse even a null.
+    return {**fields, "history": history} if history else fields

@@ -312,7 +312,7 @@ class FormatTest(Scripted):
         return asked
 
     def test_a_refused_binary_batch_goes_again_as_lines_with_its_key(self) -> None:
-        for status, code in (400, "unknown_parameter"), (400, "bad_parameter"), (415, "x"), (413, "x"), (400, ""):
+        for status, code in (400, "bad_parameter"), (415, "x"), (413, "x"), (400, ""):
             self.client = self.enterContext(ayder.Client(self.url, timeout=120, retry_for=120))
             self.assertEqual(self.once().values, "x")
             call = self.threads.submit(self.client.produce_batch, "t", ["x", "y"])
@@ -321,7 +321,7 @@ class FormatTest(Scripted):
             self.assertEqual([one.query.get("format") for one in asked], ["batch", None])
             self.assertEqual((asked[1].key, asked[1].values), (asked[0].key, "xy"))
             self.assertEqual(self.once().values, "x")
-            with patch("ayder._fallback.monotonic", lambda: time.monotonic() + 60):
+            with patch("ayder._format.monotonic", lambda: time.monotonic() + 60):
                 self.assertIn("format", self.once().query)
 
     def test_an_uncertain_batch_goes_again_as_lines_unless_those_are_too_large(self) -> None:
@@ -494,10 +494,18 @@ class ProducerTest(Scripted):
         self.assertEqual([(one.key, one.query.get("after")) for one in again], [(a.key, None), (b.key, None)])
         self.assertRegex(f"{again[0].header} {again[1].header}", r"^retry_ms=\d+ retry_ms=\d+$")
 
-    def test_an_older_server_gets_one_batch_at_a_time(self) -> None:
+    def test_an_old_server_stops_the_producer_which_hands_its_messages_back(self) -> None:
+        failures: list[ayder.Failure] = []
+        producer = self.client.producer("t", on_failure=failures.append)
+        _, b = self.send_each(producer, "ab")
+        b.answer(400, error="unknown_parameter")
+        self.assertRaisesRegex(ayder.StoppedError, "needs a server of version 0.8.0 or newer", producer.close)
+        self.assertEqual([failure.message.value for failure in failures], [b"a", b"b"])
+
+    def test_behind_a_proxy_that_drops_the_session_batches_go_one_at_a_time(self) -> None:
         producer = self.client.producer("t")
         a, b = self.send_each(producer, "ab")
-        b.answer(400, error="unknown_parameter")
+        b.answer(400, error="bad_parameter")
         a.answer()
         b = self.next()
         producer.send("c")

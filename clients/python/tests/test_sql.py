@@ -59,7 +59,7 @@ class SQLTest(unittest.TestCase):
         error = pickle.loads(pickle.dumps(raised.exception))
         self.assertEqual((error.code, error.line, error.column), ("unknown_topic", 2, 6))
         self.assertRaises(ValueError, self.client.sql, "SELECT id FROM sales", time_limit=0)
-        self.assertRaisesRegex(ayder.ServerError, "has no SQL", self.client.sql, "SELECT old_server FROM sales")
+        self.assertRaisesRegex(ayder.AyderError, "0.8.0 or newer", self.client.sql, "SELECT old_server FROM sales")
 
     def test_truncated_result_is_an_error_unless_allowed(self) -> None:
         with self.assertLogs("ayder", "WARNING"):  # It also says that a topic was deleted.

@@ -24,7 +24,8 @@ import ayder
 
 Script = Callable[[str], bytes | None]  # It answers the head of a request. Then the connection is closed.
 JOINED = {"generation": 1, "heartbeat_ms": 60000}
-JOB = {"partition": 0, "offset": 0, "ts_ms": 1, "attempt": 1, "receipt": "r"}
+JOB = {"partition": 0, "offset": 0, "ts_ms": 1, "attempt": 1, "receipt": "r", "id": "i"}
+OLD_SERVER = "needs a server of version 0.8.0 or newer"
 
 
 def is_ack(head: str) -> bool:
@@ -191,13 +192,12 @@ class WireTest(unittest.TestCase):
         self.assertRaisesRegex(ayder.ServerError, "403", client.work, "t", "g", lambda _: None)
         self.assertEqual(sum(map(is_ack, self.heads)), 2)
 
-    def test_a_worker_acknowledges_with_its_next_take_unless_the_server_is_older(self) -> None:
-        job, older = response(200, {"messages": [JOB]}), response(400, {"error": "unknown_parameter"})
-        answers = [job, job, older, response(200, {}), job, response(200, {}), response(403, {})]
+    def test_a_worker_acknowledges_with_its_next_take(self) -> None:
+        job = response(200, {"messages": [JOB]})
+        answers = [job, job, response(200, {"messages": []}), response(403, {})]
         client = self.connect(lambda _: answers.pop(0))
         self.assertRaisesRegex(ayder.ServerError, "403", client.work, "t", "g", lambda _: None)
-        self.assertEqual([i for i, head in enumerate(self.heads) if "linger_ms=100" in head], [1, 2])
-        self.assertEqual([i for i, head in enumerate(self.heads) if "/ack?" in head], [3, 5])
+        self.assertEqual([i for i, head in enumerate(self.heads) if "&ack=r&linger_ms=100" in head], [1, 2])
 
     def test_a_verdict_that_is_not_heard_is_logged(self) -> None:
         client = self.connect(lambda head: None if is_ack(head) else response(200, {"messages": [JOB]}))
@@ -296,17 +296,37 @@ class WireTest(unittest.TestCase):
             self.assertRaisesRegex(ayder.ServerError, "403", client.work, "t", "g", handler, lease=0.1)
         self.assertEqual(renewals, [True, True])
 
-    def test_an_old_server_gives_shorter_batches_and_names_what_it_lacks(self) -> None:
-        def old(head: str) -> bytes:
-            if "/poll" in head:
-                return page("a") if head.startswith("GET") else response(405, {"error": "method_not_allowed"})
-            return response(200, JOINED)
+    def test_the_refusal_of_an_old_server_is_explained(self) -> None:
+        def read(client: ayder.Client) -> object:
+            return list(client.consume("t", "g", session=300))
 
-        client = self.connect(old)
-        self.assertEqual(len(next(client.batches("t", "g", 5, 600))), 1)
-        self.assertRaisesRegex(ayder.AyderError, "0.4.0", list, client.consume("t", "g", auto_commit=False))
-        client = self.connect(lambda _: response(400, {"error": "unknown_field"}))
-        self.assertRaisesRegex(ayder.AyderError, "0.4.0", list, client.consume("t", "g", start="latest"))
+        def old(refuses: str, code: str, head: str) -> bytes:
+            if refuses in head:
+                return refused(400, code)
+            return page("a") if "/poll" in head else response(200, {**JOINED, "messages": [JOB]})
+
+        cases: list[tuple[str, str, Callable[[ayder.Client], object]]] = [
+            ("/join", "unknown_field", read),
+            ("after=start", "unknown_parameter", read),
+            ("POST /broker/groups/g/poll", "method_not_allowed", read),
+            ("linger_ms", "unknown_parameter", read),
+            ("/commit", "unknown_field", read),
+            ("ack=", "unknown_parameter", lambda client: client.work("t", "g", lambda _: None)),
+            ("history=", "unknown_parameter", lambda client: client.check_offset("t", 0, 1, "h")),
+        ]
+        for refuses, code, call in cases:
+            with self.subTest(refuses), patch("ayder._errors._logger"):
+                with self.assertRaisesRegex(ayder.AyderError, OLD_SERVER) as raised:
+                    call(self.connect(partial(old, refuses, code)))
+                self.assertIn(code, str(raised.exception.__cause__))
+        client = self.connect(lambda _: refused(400, "unknown_parameter"))
+        self.assertRaises(ayder.ServerError, client.request, "GET", "/?mistyped=1")
+
+    def test_a_job_of_an_old_server_goes_back(self) -> None:
+        job, handled = {name: value for name, value in JOB.items() if name != "id"}, list[ayder.Job]()
+        client = self.connect(lambda _: response(200, {"messages": [job]}))
+        self.assertRaisesRegex(ayder.AyderError, OLD_SERVER, client.work, "t", "g", handled.append)
+        self.assertEqual((handled, len(self.heads), "/release" in self.heads[1]), ([], 2, True))
 
 
 class Asked(NamedTuple):
@@ -439,23 +459,6 @@ class MemberTest(unittest.TestCase):
         self.expect("poll", [], after="b").answer(binary([], 9, page="c"))
         self.expect("commit", [9]).answer(response(200, {}))
 
-    def test_what_a_server_of_0_4_0_refuses_is_left_out(self) -> None:
-        self.take(self.client.consume("t", "g", session=300), 9)
-        self.expect("poll", [], after="start").answer(refused(400, "unknown_parameter"))
-        self.expect("poll", [], after=None).answer(page("a"))
-        self.expect("poll", [1], after=None)
-        self.expect("commit", [1], linger_ms="100").answer(refused(400, "unknown_parameter"))
-        self.expect("commit", [1], linger_ms=None).answer(response(200, {}))
-
-    def test_a_server_that_cannot_read_on_gets_a_commit_after_each_page(self) -> None:
-        self.enterContext(patch("ayder._committer.COMMIT_SECONDS", 600))
-        self.take(self.client.consume("t", "g", session=300), 9)
-        self.expect("poll", [], limit="1000").answer(refused(400, "unknown_parameter"))
-        self.expect("poll", [], limit="1000", after=None).answer(page("a"))
-        self.expect("poll", [1]).answer(refused(405, "method_not_allowed"))
-        self.expect("commit", [1]).answer(response(200, {}))
-        self.expect("poll", [], after=None)
-
     def stream(self, items: Any) -> Asked:
         """Returns the first request for a stream."""
         self.loop = self.take(items, 2)
@@ -472,8 +475,7 @@ class MemberTest(unittest.TestCase):
         self.assertEqual([r.offset for r in self.loop.result()], [0, 1])
         self.take(records, 1)
         asked.answer(frame(70, binary([2], 3, page="d"))[:-1])
-        self.expect("poll", [], after="c", stream_ms="400").answer(refused(400, "unknown_parameter"))
-        self.expect("poll", [], after="c", stream_ms=None)
+        self.expect("poll", [], after="c", stream_ms="400")
 
     def test_a_stream_that_comes_all_at_once_is_followed_by_polls(self) -> None:
         asked = self.stream(self.client.consume("t", "g", session=300, auto_commit=False))
