@@ -154,7 +154,7 @@ func TestPythonInWholeProgramsAndOnTheWire(t *testing.T) {
 		"test_loops", "test_pipelining", "test_process", "test_produce", "test_wire").finish()
 }
 
-// A consumer reads the bytecode of its caller, which changes with each version of Python.
+// A consumer relies on when iterators are dropped and closed, which a new version of Python may change.
 func TestLoopsOnTheNewestPython(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()

@@ -1,10 +1,10 @@
 """The client for asyncio."""
 
-from collections.abc import AsyncGenerator, Callable, Coroutine
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 from ._calls import Calls, named_like
-from ._consumer import BaseConsumer, Consuming, Iterators
+from ._consumer import BaseConsumer, Consuming, Handle, Iterators
 from ._errors import Failure
 from ._io import Asyncio
 from ._loops import Loop
@@ -25,23 +25,17 @@ async def _iterate(source: Stream[T]) -> AsyncGenerator[T, None]:
         await source.close()
 
 
-async def _run_loop(consuming: Consuming, loop: Loop, outer: Loop | None) -> AsyncGenerator[Any, None]:
-    outer = outer or consuming.loop_around(loop)
-    again = await consuming.begin_inner(outer, loop) if outer else []
-    while outer and outer.iterator():
-        if (item := again.pop() if again else await anext(consuming.borrow(outer), None)) is None:
-            return
-        outer.lend(loop)
-        yield item
-        if outer.inner is loop:
-            outer.inner = None
-    with loop:
-        while items := await consuming.next(loop):
-            for item in items:
-                yield item
+async def _run_loop(handle: Handle, loop: Loop) -> AsyncGenerator[Any, None]:
+    try:
+        with loop:
+            while items := await handle.consuming.next(loop):
+                for item in items:
+                    yield item
+    finally:
+        del handle  # A cancelled task keeps this frame.
 
 
-class AsyncConsumer(BaseConsumer, AsyncGenerator[T, None]):
+class AsyncConsumer(BaseConsumer, AsyncIterator[T]):
     """Is like Consumer, with `async for` and anext(). Use it in `async with`, so that it leaves its group at once."""
 
     def __init__(self, consuming: Consuming) -> None:
@@ -71,14 +65,7 @@ class AsyncConsumer(BaseConsumer, AsyncGenerator[T, None]):
         return self._iterators.new()
 
     def __anext__(self) -> Coroutine[Any, Any, T]:
-        return self._iterators.for_next().__anext__()  # The inherited method would make two coroutines.
-
-    async def asend(self, value: None) -> T:
-        return await anext(self)
-
-    async def athrow(self, *error: Any) -> T:
-        await self._consuming.close()
-        return await self._iterators.own.athrow(*error)
+        return self._iterators.for_next().__anext__()
 
 
 class AsyncProducer(Sender):

@@ -4,13 +4,13 @@ import atexit
 import math
 import os
 import ssl
-from collections.abc import Callable, Coroutine, Generator, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Generator, Iterator, Mapping, Sequence
 from inspect import iscoroutinefunction
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 from weakref import WeakSet
 
 from ._calls import Calls, named_like
-from ._consumer import BaseConsumer, Consuming, Iterators
+from ._consumer import BaseConsumer, Consuming, Handle, Iterators
 from ._errors import Failure
 from ._io import Threads, WrongHandlerError, run
 from ._loops import Loop
@@ -52,33 +52,24 @@ def _iterate(source: Stream[T]) -> Generator[T, None, None]:
         run(source.close())
 
 
-def _run_loop(consuming: Consuming, loop: Loop, outer: Loop | None) -> Generator[Any, None, None]:
-    outer = outer or consuming.loop_around(loop)
-    again = run(consuming.begin_inner(outer, loop)) if outer else []
-    while outer and outer.iterator():
-        if (item := again.pop() if again else next(consuming.borrow(outer), None)) is None:
-            return
-        outer.lend(loop)
-        yield item
-        if outer.inner is loop:
-            outer.inner = None
+def _run_loop(handle: Handle, loop: Loop) -> Generator[Any, None, None]:
     with loop:
-        while items := run(consuming.next(loop)):
+        while items := run(handle.consuming.next(loop)):
             yield from items
 
 
-class Consumer(BaseConsumer, Generator[T, None, None]):
-    """What `consume` and `batches` return. It is a member of its group while a loop over it runs.
+class Consumer(BaseConsumer, Iterator[T]):
+    """What `consume` and `batches` return.
 
-    A record or batch is done when the same loop asks for more, or next() does. Each other `for`, islice() or iter() is
-    a new loop. The last one may have failed, so the new one begins with its last record or batch, unless the program
-    has committed that. The first such repeat logs a warning. Read chunks with `batches`: they come once, and again
-    whole after a failure. The reference lists the exceptions for islice.
+    A record or batch is finished when the same iterator, or next(), asks for another. Without `auto_commit`, only a
+    commit finishes it. Take chunks with `batches`, because list() and islice() ask before the program has handled any.
 
-    A loop in the body of another goes on after the outer loop's record. Nothing from that record on is committed in its
-    partition, even by commit(), until the outer loop asks again.
+    Each `for`, iter() or islice() is a new loop, and repeats what the last has left unfinished. It raises AyderError
+    after ten loops that got no further, or if the last is still open. Only `consume` without `auto_commit`, or a
+    consumer without `auto_done`, allows a loop inside another, which goes on after the outer loop's record.
 
-    The member leaves when the consumer is closed or dropped, and a second after a loop has ended without another.
+    The member stays in its group until the consumer is closed or dropped, raises an error in a loop, or has reached
+    its end with everything committed.
     """
 
     def __init__(self, consuming: Consuming) -> None:
@@ -107,13 +98,6 @@ class Consumer(BaseConsumer, Generator[T, None, None]):
 
     def __next__(self) -> T:
         return next(self._iterators.for_next())
-
-    def send(self, value: None) -> T:
-        return next(self)
-
-    def throw(self, *error: Any) -> T:
-        self.close()
-        return self._iterators.own.throw(*error)
 
 
 def _sending(

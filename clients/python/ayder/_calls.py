@@ -211,9 +211,8 @@ class Calls:
         a partition or leaves, the member waits for them for up to `hand_over`, unless its task was cancelled.
 
         `start` is where a group begins that has not read the topic before. With `until_end`, the loop ends once the
-        group has read what was there at its beginning. A loop that follows another within a second keeps that one's
-        end, as do successive islice chunks. Only one process at a time may use a `member`'s name. A topic that appears
-        while the loop runs is read from its beginning.
+        group has read what was there when the member joined. Only one process at a time may use a `member`'s name. A
+        topic that appears while the loop runs is read from its beginning.
 
         If the member does not go on where it was, as after a restore, it logs a warning. It then passes a Reset to
         `on_reset`, before the records that follow. An AsyncClient awaits what that returns.

@@ -39,13 +39,15 @@ class Committer:
             self._due_at = monotonic() + COMMIT_SECONDS
             self._due.set()
 
-    async def run(self, left: Signal, on_failure: Callable[[], None]) -> None:
+    async def run(self, left: Signal, on_failure: Callable[[], None], is_paused: Callable[[], bool]) -> None:
+        """After a pause, `soon` must be called again."""
         io = self._transport.io
         while await io.wait(self._due, left) and not await io.wait(left, seconds=self._due_at - monotonic()):
             self._due = Signal()
             with self._lock:
                 overtaken, busy = self._overtaken, self._waited_for or monotonic() <= self._busy_until
-                offsets = {} if self.failure or self._waited_for else self._progress.beyond_commit("done")
+                waits = self.failure or self._waited_for or is_paused()
+                offsets = {} if waits else self._progress.beyond_commit("done")
             if offsets or busy:
                 self.soon()  # So there is also another commit if this one is overtaken.
             try:

@@ -1,7 +1,7 @@
 """Where a loop with until_end stops."""
 
 from ._membership import Membership
-from ._pages import NO_OFFSET, Offsets, Page, Place, place_of
+from ._pages import Offsets, Page, Place, place_of
 
 OTHERS_SECONDS = 0.25  # A member that is at its end asks this often whether the others are.
 
@@ -9,10 +9,9 @@ OTHERS_SECONDS = 0.25  # A member that is at its end asks this often whether the
 class Ends:
     """The loop owns it."""
 
-    def __init__(self, membership: Membership, earlier: dict[Place, int]) -> None:
+    def __init__(self, membership: Membership) -> None:
         self.others_left = False  # Its own partitions were at their ends, but not all.
         self._membership = membership
-        self._earlier = earlier  # An earlier member of the same consumer has found these.
         self._all: dict[Place, int] = {}
         self._certain = False  # They are whole only for a member, which the next page shows.
         self._own: Offsets = {}  # The pages so far end here in the member's partitions.
@@ -23,18 +22,10 @@ class Ends:
         """A poll may wait this long."""
         return OTHERS_SECONDS if self.others_left else 0
 
-    async def find(self) -> bool:
-        """Asks where the partitions end, unless that is known. Tells whether earlier members have come that far."""
-        if self._certain:
-            return False
-        partitions = await self._membership.describe()
-        self._all = {p.place: min(p.end, self._earlier.get(p.place, p.end)) for p in partitions}
-        is_whole = bool(self._earlier) and self._earlier.keys() <= self._all.keys()
-        return is_whole and all(p.committed >= self._all[p.place] for p in partitions)
-
-    def extended_to(self, offsets: Offsets) -> dict[Place, int]:
-        known = self._all if self._certain else self._earlier
-        return {place: max(end, offsets.get(place, NO_OFFSET).offset) for place, end in known.items()}
+    async def find(self) -> None:
+        """Asks where the partitions end, unless that is known."""
+        if not self._certain:
+            self._all = {p.place: p.end for p in await self._membership.describe()}
 
     def reached(self, page: Page) -> bool:
         """Notes where a page ends, and tells whether that is the end in each of the member's partitions."""

@@ -30,14 +30,7 @@ from ._values import Record, to_ms
 
 PARTITIONS_LOST = ("fenced", "diverged", "unknown_member", "unknown_group", "unknown_topic", "unknown_partition")
 STEP_SECONDS = 0.01  # A loop yields records for this long without asking its member.
-GRACE_SECONDS = 1.0  # A member whose loop has ended stays this long, for the next loop to take it over.
 COMMITTED_PAGE_MESSAGES = 100  # A page that is committed as a whole is short, because a crash repeats it.
-
-HELD = (
-    "a loop inside another began after the outer loop's record in %s/%d, which may not be handled. Until the outer "
-    "loop asks again, it and those after it are not committed, and would come again; only an atomic write commits "
-    "past it. End the outer loop first, commit before the inner one, or read with batches()"
-)
 
 Items = Iterable[Any]  # They are records or batches, of which the loop's body gets one after another.
 
@@ -49,12 +42,13 @@ class Member:
     They may also commit and leave, which needs only the parts that are for any thread.
     """
 
-    def __init__(self, transport: Transport, group: Group, loop: Loop, ends: dict[Place, int]) -> None:
+    def __init__(self, transport: Transport, group: Group, loop: Loop) -> None:
         self._transport, self._io, self._group = transport, transport.io, group
 
         # These parts are for any thread.
         self._stop, self._left = Signal(), Signal()
         self._unwanted = Signal()  # The program has dropped the consumer.
+        self._failed = Signal()  # It has called `fail`.
         self._changes = Changes(transport.io)
         self._membership = Membership(transport, group, self._stop, self._changes)
         self._progress = Progress(manual=not group.auto_done)
@@ -63,17 +57,17 @@ class Member:
         self._leaving = threading.Lock()  # Whoever gets it first leaves, and it is never released.
 
         self._lock = threading.RLock()  # This is for changing the notices, and is never held during a wait.
-        self._loop = loop
         self._failure: BaseException | None = None  # It comes from `fail`.
         self._failure_told = False  # The loop has raised one or is over, so any other is only a warning.
         self._lost: ServerError | None = None  # The program's commit has shown that it has to join again.
         self._refusal: ServerError | None = None  # The program's next commit owes it this.
 
         self._turn = threading.Lock()  # Its holder owns the rest, and nobody waits for it.
+        self.loop = loop  # It has asked last.
         self._interrupt = Signal()  # This ends any wait of the loop. Others set it after their notice.
         most = COMMITTED_PAGE_MESSAGES if group.commit_each_page else BINARY_PAGE_MESSAGES
         self._feed = Feed(transport, Pace(group.session, group.size, most))
-        self._ends = Ends(self._membership, ends)
+        self._ends = Ends(self._membership)
         self._started = self._joined = False
         self._generation = 0  # A poll with it hands over what it has revoked. Commits read it too.
         self._has_offset = set[str]()  # The group is known to have an offset in these topics, or this pattern.
@@ -81,25 +75,39 @@ class Member:
         self._open: list[Record] = []  # This batch is filling.
         self._due_at = self._paused_at = 0.0
         self._idle_at = math.inf  # An empty batch is due then. The first wait for a page after each yield sets it.
-        self._current: list[Record] = []  # It was yielded last, unless the loop takes records from the page itself.
-        self._in_body = False  # The present loop has got that, so it is accepted if the loop asks again.
+        self._in_body = False  # The program has got a record or batch, which is accepted when it asks again.
+        self._goes_back = False  # It reads from the group's offsets next.
         self._revoked = set[Place]()  # The next poll hands these over.
         self._at_own_ends = False  # It is, once the page is yielded.
-        self._held_at = math.inf  # It has held a record back since then.
-        self._warned_held = False
-        self.at_end = False
-        self.left_unfinished = False  # It has left between loops, perhaps while the program worked on its records.
+        self._at_end = False
 
     # The loop
 
     async def next(self, loop: Loop) -> Items | None:
-        """Accepts what this loop has had, and returns more. After None or an error, `close` must follow."""
-        if not self._turn.acquire(blocking=False):
-            return None  # `close` has it.
+        """Accepts what the program has had, and returns more. It leaves at the end, or after an error."""
         try:
+            items = await self._next(loop)
+        except asyncio.CancelledError:
+            self._interrupt_loop()  # The feed may be in the middle of a response.
+            raise
+        except BaseException:
+            await self.close()
+            raise
+        if not items and self._at_end:
+            await self.fetch_commits()
+        if not items and (self.is_ending() or self.is_finished()):
+            await self.close()
+        return items
+
+    async def _next(self, loop: Loop) -> Items | None:
+        if not self._turn.acquire(blocking=False):  # `close` has it.
+            self._raise_failure()
+            return None
+        try:
+            if loop is not self.loop:
+                self.loop.at, self.loop = -math.inf, loop
+                self._committer.soon()
             self._accept()
-            if monotonic() - self._held_at > WARN_SECONDS:
-                self._warn_held()
             if monotonic() - self._paused_at > STEP_SECONDS:
                 await self._io.pause()
                 self._paused_at = monotonic()
@@ -109,15 +117,18 @@ class Member:
         finally:
             self._turn.release()
 
+    def _raise_failure(self) -> None:
+        if self._failure is not None:
+            self._failure_told = True
+            raise self._failure
+
     async def _run(self, loop: Loop) -> Items | None:
         while True:
             if self._interrupt.is_set:
                 self._interrupt = Signal()
                 self._drop()
-            if self._failure is not None:
-                self._failure_told = True
-                raise self._failure
-            if self._stop.is_set or self.at_end:
+            self._raise_failure()
+            if self._stop.is_set or self._at_end:
                 return None
             try:
                 if items := await self._step(loop):
@@ -141,8 +152,10 @@ class Member:
             raise failure
         if not self._joined:
             await self._join()
-        if self._current:  # An earlier loop has left it unfinished.
-            return await self._yield_current()
+        if self._goes_back:
+            if await self._settle(None):
+                self._forget()
+            return None
         if self._group.batches and self._group.auto_done:
             await self._flush(fills=True)
         if len(self._open) == self._group.size:
@@ -168,7 +181,7 @@ class Member:
         if not self._in_body or self.is_ending():
             return
         self._progress.accept()
-        self._current, self._in_body = [], False
+        self._in_body = False
         self._committer.soon()
         if self._group_changed() or (self._page and self._feed.is_stale(self._page)):
             self._drop()
@@ -201,29 +214,36 @@ class Member:
         self._transport.loops.add(self)
         self._transport.closing.listen(self._end)
         self._io.start(partial(self._membership.keep_alive, self._left))
-        self._io.start(self._outlive_loops)
+        self._io.start(self._leave_without_loop)
         if group.auto_commit and not (group.auto_done and (group.batches or group.commit_each_page)):
-            self._io.start(partial(self._committer.run, self._left, self._interrupt_loop))
+            self._io.start(partial(self._committer.run, self._left, self._interrupt_loop, self._is_between_loops))
+
+    def _is_between_loops(self) -> bool:
+        """The program may now be working on what an islice has collected, so that is not committed meanwhile."""
+        return self._group.auto_done and self.loop.ended.is_set and not self.loop.of_next
 
     def _lose_partitions(self, cause: ServerError) -> None:
-        """Drops all that the member holds, so that it reads from the group's offsets."""
         log(logging.INFO, "joining the group %s again: %s", self._group.name, cause)
-        self._warn_held()
-        self._drop()
-        repeats = self._progress.forget(lambda _: True)
-        self._committer.note_join()
-        self._open, self._current, self._revoked = [], [], set()
-        self._joined = self._at_own_ends = False
+        repeats, self._joined = self._forget(), False
         with self._lock:
             told, self._lost = self._lost is not None, None
         self._report_repeats(repeats, cause, told)
+
+    def _forget(self) -> Iterable[Place]:
+        """Drops all that the member holds, so that it reads from the group's offsets. Returns where that repeats."""
+        self._drop()
+        repeats = self._progress.forget(lambda _: True)
+        self._committer.note_join()
+        self._open, self._revoked = [], set()
+        self._at_own_ends = self._goes_back = False
+        return repeats
 
     def _report_repeats(self, places: Iterable[Place], cause: ServerError, told: bool = False) -> None:
         """Unless a commit has told the program already, its next one does."""
         if names := ", ".join(f"{topic}/{number}" for topic, number in places):
             self._warn("handled messages of %s were not committed, and will come again: %s", names, cause)
             with self._lock:
-                self._refusal = None if told or self._group.auto_commit else cause
+                self._refusal = None if told or self._group.auto_commit else _copy(cause)
 
     # Reading
 
@@ -232,10 +252,8 @@ class Member:
         if self._group.commit_each_page:
             await self._flush()
         if self._feed.idle:
-            if self._group.until_end and await self._ends.find():
-                self.at_end = True
-                self._end()
-                return False
+            if self._group.until_end:
+                await self._ends.find()
             await self._begin_feed()
         # A connection times each wait separately, so short waits alone would never notice a silent server.
         if self._group.idle_timeout and not self._feed.is_overdue():
@@ -300,7 +318,6 @@ class Member:
         """Forgets the partitions that are all committed, because each may now be another of the same name."""
         if not page.continues:  # Within a series, topics have only come or gone, and that needs no commit.
             await self._flush()
-            self._warn_held()
             self._has_offset = set()
         self._generation = page.generation
         self._progress.forget(lambda at: at.read.offset <= at.committed)
@@ -325,8 +342,7 @@ class Member:
         elif self._group.auto_done and not self._group.batches:
             await self._membership.confirm()
             loop.at = -math.inf
-            # A page's first record does not wait for the committer to be woken, and a loop's second must be asked for.
-            if page.taken and loop.advanced:
+            if page.taken:  # A page's first record does not wait for the committer to be woken.
                 loop.at = monotonic() + STEP_SECONDS
                 self._committer.soon(busy_until=loop.at)
             if self._interrupt.is_set:  # Others set this first and the deadline second, so this does the reverse.
@@ -370,15 +386,12 @@ class Member:
                 self._committer.soon()
 
     async def _yield_open(self) -> Items | None:
-        self._current, self._open = self._open, []
-        return await self._yield_current()
-
-    async def _yield_current(self) -> Items | None:
         await self._membership.confirm()
         if self._interrupt.is_set:
             return None
+        records, self._open = self._open, []
         self._progress.note_yield()
-        return [self._current.copy()] if self._group.batches else self._current  # The program may change its list.
+        return [records] if self._group.batches else records
 
     # Handing over
 
@@ -427,111 +440,51 @@ class Member:
         """Stops once the others are at their ends too. One that has yet to commit does not wait, or two might."""
         if not await self._settle(None):
             return
-        if self.is_holding():  # It stays, because the outer loop may still ask again.
-            self.at_end = True
-            return
         self._at_own_ends = False
         if not self._progress.beyond_commit("yielded"):
             gaps = await self._ends.check_others()
             if self._ends.others_left:
                 await self._committer.commit(gaps, self._stop)
                 return
-        self.at_end = True
-        self._end()
-
-    # Loops inside its loop
-
-    def hold(self) -> None:
-        """Keeps every commit before the current record or batch. Without auto_done, only `done` finishes that."""
-        if self._group.auto_done:
-            self._progress.hold()
-            self._held_at = min(self._held_at, monotonic())
-
-    def is_holding(self) -> bool:
-        return bool(self._progress.held())
-
-    def has_deferred_commit(self) -> bool:
-        return self._progress.has_deferred()
-
-    async def release(self) -> None:
-        """Ends the hold, and makes the program's commit that has waited for that."""
-        self._held_at = math.inf
-        if not self.is_holding():
-            return
-        self.at_end = self.at_end and self._stop.is_set
-        try:
-            if deferred := self._progress.release():
-                await self._commit(deferred)
-        except ServerError as refusal:
-            if refusal.code not in PARTITIONS_LOST:  # Otherwise the loop warns, and joins again.
-                raise
-        self._committer.soon()
-
-    def _warn_held(self) -> None:
-        if not self._warned_held and (places := self._progress.held()):
-            self._warned_held = True
-            self._warn(HELD, *places[0])
+        self._at_end = True
 
     # From one loop to the next
 
-    def unfinished(self) -> list[Record]:
-        """Returns the record or batch at which its loop is, unless that is done or committed."""
-        if not self._progress.owes_current():
-            return []
-        current = self._current or ([self._page.last] if self._page and self._page.last else [])
-        return self._progress.uncommitted(current)
+    def unfinished(self) -> dict[Place, int]:
+        """Without automatic commits, the program may have undone all since its last, as in a transaction."""
+        return self._progress.unfinished(done_counts=self._group.auto_commit or not self._group.auto_done)
 
     async def fetch_commits(self) -> None:
         """Asks whether the program has committed what is unfinished, as it can with an atomic write of any client."""
-        if self._turn.locked() or not self.unfinished():
+        if self._stop.is_set or not self.unfinished():
             return
-        how = {"stop": self._transport.closing, "deadline": monotonic() + CLEANUP_SECONDS, "budget": None}
         try:
-            for partition in await self._membership.describe(**how):
+            for partition in await self._membership.describe(deadline=monotonic() + CLEANUP_SECONDS, budget=None):
                 self._progress.note_commit(partition.place, partition.handled)
-        except AyderError:
-            self._interrupt_loop()  # A loop that would repeat then gets a new member, which reads the group's offsets.
+        except AyderError:  # The page has older offsets, which still show whether the program gets on.
+            for part in self._page.parts if self._page else ():
+                self._progress.note_commit(part.place, part.committed)
 
-    def ends(self) -> dict[Place, int]:
-        """Returns where the next member stops with until_end. It has to reach all that this one leaves uncommitted."""
-        return self._ends.extended_to(self._progress.beyond_commit("yielded"))
+    def go_back(self) -> None:
+        """Has the next request commit what is done, and repeat the rest."""
+        self.loop.at = -math.inf
+        self._progress.follow(None)
+        self._goes_back, self._in_body, self._at_end = True, False, False
 
     def is_ending(self) -> bool:
         return self._stop.is_set or self._failure is not None
 
-    def take_over(self, loop: Loop, finished: bool) -> bool:
-        """Ends its loop, and tells whether the new one can go on from there. Otherwise that needs a new member."""
-        with self._lock:
-            if self._turn.locked() and not self._stop.is_set:
-                raise AyderError("another loop is waiting for this consumer: give each thread or task its own")
-            if finished:
-                self._accept()
-            is_late = self._loop.ended.is_set and monotonic() - self._loop.ended_at > GRACE_SECONDS
-            self._loop.end()
-            if self._loop.broken or self.is_ending() or self.is_holding():
-                return False
-            # A loop that fails again and again must not hold up a hand-over.
-            busy = self._revoked or self._group_changed() or self._progress.awaited() or self._interrupt.is_set
-            if not finished and (busy or is_late):
-                return False
-            self._progress.follow(None)
-            self._loop, self._current = loop, self.unfinished()
-            self._in_body = not self._current
-            return True
+    def is_finished(self) -> bool:
+        """At its end, it keeps its partitions while the program may be working on what is not committed."""
+        return self._at_end and not self._progress.beyond_commit("yielded")
 
-    async def _outlive_loops(self) -> None:
-        """Leaves soon after a loop has ended without another. The program may never call again."""
+    async def _leave_without_loop(self) -> None:
+        """Leaves if the consumer is dropped, or has failed and no loop runs. The program may never call again."""
         with suppress(asyncio.CancelledError):  # The event loop ends, and that is its last chance to leave.
-            while True:
-                loop = self._loop
-                await self._io.wait(loop.ended, self._left, self._unwanted)
-                await self._io.wait(self._left, self._unwanted, seconds=loop.ended_at + GRACE_SECONDS - monotonic())
-                with self._lock:
-                    if self._loop is loop or self._left.is_set or self._unwanted.is_set:
-                        self.left_unfinished = not self._stop.is_set and bool(self.unfinished())
-                        self._end()
-                        break
-        await self.close(waits=not self._unwanted.is_set)
+            await self._io.wait(self._failed, self._left, self._unwanted)
+            if not self.loop.of_next:
+                await self._io.wait(self.loop.ended, self._left, self._unwanted)
+        await self.close()
 
     # What any thread may ask for
 
@@ -545,6 +498,7 @@ class Member:
         with self._lock:
             if first := self._failure is None and not self._failure_told:
                 self._failure = error
+        self._failed.set()
         self._interrupt_loop()
         if not first:
             self._warn("a record has failed, and will be repeated: %r", error)
@@ -553,10 +507,10 @@ class Member:
         with self._lock:
             lost, refusal, self._refusal = self._lost, self._refusal, None
         if lost:
-            raise lost
-        self._warn_held()
-        offsets = self._progress.beyond_commit("yielded" if self._group.auto_done else "done")
-        await self._commit(self._progress.defer_held(offsets))
+            raise _copy(lost)
+        await self._commit(self._progress.beyond_commit("yielded" if self._group.auto_done else "done"))
+        if self.is_finished():
+            await self.close()
         if refusal:
             raise refusal
 
@@ -570,7 +524,7 @@ class Member:
             else:
                 if error.code in PARTITIONS_LOST:
                     with self._lock:
-                        self._lost = error
+                        self._lost = _copy(error)
                     self._interrupt_loop()
                 await self._resets.report_in(error)
                 raise
@@ -589,7 +543,8 @@ class Member:
             self._turn.release()
         if self._left.is_set:
             return
-        seconds = self._group.hand_over if waits and not (self._group.auto_done or self._io.is_cancelling()) else 0
+        waits = waits and not (self._group.auto_done or self._unwanted.is_set or self._io.is_cancelling())
+        seconds = self._group.hand_over if waits else 0
         if not self._leaving.acquire(blocking=False):
             await self._io.wait(self._left, seconds=seconds + CLEANUP_SECONDS)
             return
@@ -603,7 +558,6 @@ class Member:
 
     async def _finish(self, seconds: float) -> None:
         await self._await_records(None, seconds, lambda: bool(self._failure or self._lost or self._committer.failure))
-        self._warn_held()
         deadline, refusal = monotonic() + CLEANUP_SECONDS, None
         try:
             if self._group.auto_commit and not self._lost:
@@ -625,8 +579,13 @@ class Member:
 
     def _interrupt_loop(self) -> None:
         self._interrupt.set()
-        self._loop.at = -math.inf
+        self.loop.at = -math.inf
         self._changes.notify()
+
+
+def _copy(error: ServerError) -> ServerError:
+    """A member's threads keep it alive, so it must keep no traceback: that would keep a dropped consumer."""
+    return ServerError(error.status, error.details)
 
 
 _members = WeakSet[Member]()
@@ -635,7 +594,7 @@ _members = WeakSet[Member]()
 def _after_fork() -> None:
     """A child's copy of a loop has to ask its consumer, which refuses."""
     for member in _members:
-        member._loop.at = -math.inf
+        member.loop.at = -math.inf
 
 
 if hasattr(os, "register_at_fork"):

@@ -72,7 +72,6 @@ class Page:
         self.arrived_at = 0.0
         self.size = len(columns.offsets)
         self.taken = 0
-        self.last: Record | None = None  # It was taken last.
         self.parts: list[Part] = []
         self._offsets = offsets = columns.offsets
         self._unread: list[Iterator[Any]] = list(map(iter, columns))
@@ -108,7 +107,6 @@ class Page:
                 record.cursor = None
                 record.history = history
                 record.__class__ = Record
-                self.last = record
                 yield record
                 if monotonic() > deadline.at:
                     return

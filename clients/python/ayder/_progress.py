@@ -35,8 +35,6 @@ class Progress:
         self._partitions: dict[Place, PartitionProgress] = {}
         self._open: dict[Place, PartitionProgress] = {}  # The loop's body has not returned with all that is read.
         self._pending: dict[Place, PartitionProgress] = {}  # These may be read beyond their commit.
-        self._held: Offsets = {}  # No commit goes beyond these, whatever is done after them.
-        self._deferred: Offsets = {}  # The program has asked to commit these, which are beyond them.
         self._unfinished = 0
         self._page: Page | None = None  # The loop yields its records one by one, and only counts them.
         self._seen = 0  # The offsets cover this many of them.
@@ -94,35 +92,6 @@ class Progress:
                         self._unfinished -= 1
                     _catch_up(at)
 
-    def hold(self) -> None:
-        """Holds commits back in the partitions of what was yielded last, unless that is committed."""
-        with self._lock:
-            self._count()
-            for at in self._open.values():
-                if at.yielded.offset > at.committed:
-                    self._held.setdefault(at.place, at.done)
-
-    def held(self) -> list[Place]:
-        with self._lock:
-            return list(self._held)
-
-    def defer_held(self, offsets: Offsets) -> Offsets:
-        """Returns the part of a commit that need not wait for `release`."""
-        with self._lock:
-            self._deferred = {place: offset for place, offset in offsets.items() if place in self._held}
-            allowed = {place: self._held.get(place, offset) for place, offset in offsets.items()}
-            return {place: offset for place, offset in allowed.items() if offset.offset > self._in(place).committed}
-
-    def has_deferred(self) -> bool:
-        with self._lock:
-            return bool(self._deferred)
-
-    def release(self) -> Offsets:
-        """Ends the hold, and returns the commit that was deferred."""
-        with self._lock:
-            deferred, self._deferred, self._held = self._deferred, {}, {}
-            return deferred
-
     def note_commit(self, place: Place, offset: int) -> None:
         with self._lock:
             if at := self._partitions.get(place):
@@ -133,16 +102,12 @@ class Progress:
         with self._lock:
             return not self._unfinished or self._unfinished + records <= bound
 
-    def owes_current(self) -> bool:
-        """Tells whether some of what was yielded last is neither done nor committed."""
+    def unfinished(self, done_counts: bool) -> dict[Place, int]:
+        """Returns, for each partition that has one, the first offset that was yielded and is not committed or done."""
         with self._lock:
             self._count()
-            return any(at.yielded.offset > max(at.done.offset, at.committed) for at in self._open.values())
-
-    def uncommitted(self, records: Iterable[Record]) -> list[Record]:
-        """A commit that is only deferred counts too."""
-        with self._lock:
-            return [r for r in records if r.offset >= self._covered((r.topic, r.partition))]
+            firsts = ((at, max(at.committed, at.done.offset if done_counts else 0)) for at in self._pending.values())
+            return {at.place: first for at, first in firsts if at.yielded.offset > first}
 
     def awaited(self, among: set[Place] | None = None) -> list[Place]:
         """Lists the partitions that have a record to wait for."""
@@ -166,7 +131,7 @@ class Progress:
             self._count()
             beyond: Offsets = {}
             for at in list(self._pending.values()):
-                reached = self._held.get(at.place, at.done) if stage == "done" else getattr(at, stage)
+                reached = getattr(at, stage)
                 if reached.offset > at.committed:
                     beyond[at.place] = reached
                 elif at.read.offset <= at.committed and not at.unfinished:
@@ -179,15 +144,12 @@ class Progress:
             dropped = list(filter(matches, self._partitions.values()))
             for at in dropped:
                 self._unfinished -= len(at.unfinished)
-                for partitions in (self._partitions, self._open, self._pending, self._held, self._deferred):
+                for partitions in (self._partitions, self._open, self._pending):
                     partitions.pop(at.place, None)
             return {at.place: at.yielded.offset for at in dropped if at.yielded.offset > at.committed}
 
     def _in(self, place: Place) -> PartitionProgress:
         return self._partitions.get(place) or self._partitions.setdefault(place, PartitionProgress(place))
-
-    def _covered(self, place: Place) -> int:
-        return max(self._in(place).committed, self._deferred.get(place, NO_OFFSET).offset)
 
     def _read(self, reached: Offsets) -> None:
         for place, end in reached.items():

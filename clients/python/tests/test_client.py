@@ -11,7 +11,7 @@ import ssl
 import time
 import unittest
 import weakref
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from concurrent.futures import CancelledError, ThreadPoolExecutor
 from contextlib import suppress
 from datetime import UTC, datetime
@@ -197,7 +197,6 @@ class ClientTest(unittest.TestCase):
         self.assertEqual(self.requests("transit/g/release"), 1)
 
     def test_a_lost_last_commit_is_logged(self) -> None:
-        self.enterContext(patch("ayder._member.GRACE_SECONDS", 600))
         self.fill("last", "a", "b")
         records = self.client.consume("last", "last", session=300, commit_each_page=True)
         list(islice(records, 2))
@@ -414,7 +413,6 @@ class ClientTest(unittest.TestCase):
         asyncio.run(compute())
 
     def test_commit_each_page(self) -> None:
-        self.enterContext(patch("ayder._member.GRACE_SECONDS", 600))
         self.enterContext(patch("ayder._feed.STALE_SECONDS", 600))
         self.fill("paged", *["x"] * 150)
         with self.client.consume("paged", "paged", session=300, commit_each_page=True) as records:
@@ -478,111 +476,30 @@ class ClientTest(unittest.TestCase):
     def members(self, group: str) -> Any:
         return self.describe(group)["members"]
 
-    def test_each_loop_begins_where_the_last_has_ended_with_or_without_a_join(self) -> None:
-        for topic, grace, joins in (("sliced", 600, 1), ("resliced", 0, 3)):
-            self.fill(topic, *"abcdef")
-            chunks = []
-            with patch("ayder._member.GRACE_SECONDS", grace):
-                records = self.client.consume(topic, topic, session=300, until_end=True)
-                while chunk := "".join(r.text for r in islice(records, 3)):
-                    chunks.append(chunk)
-                    wait_until(lambda: grace or not self.members(topic))  # noqa: B023
-            self.assertEqual((chunks, self.requests(f"/{topic}/join")), (["abc", "cde", "ef"], joins))
-            self.assertEqual((self.committed(topic), self.members(topic)), (6, []))
-
-    def test_slices_of_one_get_on(self) -> None:
-        for topic, grace in (("single", 600), ("resingle", 0)):
-            self.fill(topic, *"abc")
-            chunks: list[str] = []
-            with patch("ayder._member.GRACE_SECONDS", grace):
-                records = self.client.consume(topic, topic, session=300, until_end=True)
-                while len(chunks) < 9 and (chunk := list(islice(records, 1))):
-                    chunks.append(chunk[0].text)
-                    wait_until(lambda: grace or not self.members(topic))  # noqa: B023
-            self.assertEqual(("".join(chunks), self.committed(topic)), ("aaabc", 3))
-
-    def test_loops_that_get_nowhere_commit_nothing_and_warn(self) -> None:
-        self.fill("stuck", "a", "b")
-        with self.client.batches("stuck", "stuck", 1) as batches, self.assertLogs("ayder", "WARNING") as logs:
-            for _ in range(9):
-                with suppress(ConnectionError):
-                    for batch in islice(batches, 1):
-                        self.assertEqual(batch.pop().text, "a")
-                        raise ConnectionError
-        self.assertRegex("".join(logs.output), "^[^/]*makes no progress: 3 loops have ended at stuck/0/0[^/]*$")
-        self.assertEqual(self.committed("stuck"), 0)
-
-    def test_a_commit_after_a_break_covers_the_last_record(self) -> None:
-        for topic, grace in (("broken", 600), ("rebroken", 0)):
-            self.fill(topic, *"abc")
-            with patch("ayder._member.GRACE_SECONDS", grace), self.client.consume(topic, topic, session=300) as records:
-                for offset in range(3):
-                    self.assertEqual(next(iter(records)).offset, offset)
-                    wait_until(lambda: grace or not self.members(topic))  # noqa: B023
-                    records.commit()
-                    self.assertEqual(self.committed(topic), offset + 1)
+    def test_each_loop_begins_where_the_last_has_ended_without_a_join(self) -> None:
+        self.fill("sliced", *"abcdef")
+        records, chunks = self.client.consume("sliced", "sliced", session=300, until_end=True), []
+        while chunk := "".join(r.text for r in islice(records, 3)):
+            chunks.append(chunk)
+        self.assertEqual((chunks, self.requests("/sliced/join")), (["abc", "cde", "ef"], 1))
+        self.assertEqual((self.committed("sliced"), self.members("sliced")), (6, []))
 
     def test_a_loop_that_was_taken_over_finishes_nothing(self) -> None:
         self.fill("nested", *"abc")
         with patch("ayder._member.STEP_SECONDS", 600), self.client.consume("nested", "nested", session=300) as records:
             outer = iter(records)
-            self.assertEqual([next(items).text for items in (outer, outer, records)], [*"abb"])
-            self.assertRaisesRegex(ayder.AyderError, "a later loop", next, outer)
+            self.assertEqual([next(outer).text for _ in range(2)], [*"ab"])
+            for items in (records, outer):
+                self.assertRaisesRegex(ayder.AyderError, "two loops", next, items)
         self.assertEqual(self.rest("nested"), [*"bc"])
 
     def test_a_record_that_ctrl_c_has_kept_from_its_loop_comes_in_the_next(self) -> None:
-        self.enterContext(patch("ayder._member.GRACE_SECONDS", 600))
         self.fill("cut-off", *"abc")
         with self.client.consume("cut-off", "cut-off", session=300, until_end=True) as records:
             for first in "ab":
                 with patch("ayder._pages.RecordSlots", side_effect=KeyboardInterrupt):
                     self.assertRaises(KeyboardInterrupt, next, records)
                 self.assertEqual(next(records).text, first)
-
-    def test_next_in_the_body_of_a_loop_advances_that_loop(self) -> None:
-        async def pairs() -> list[str]:
-            async with connect_async() as client, client.consume("pairs", "async-pairs", until_end=True) as records:
-                return [record.text + (await anext(records)).text async for record in records]
-
-        self.fill("pairs", *"abcdef")
-        records, got = self.client.consume("pairs", "pairs", until_end=True), []
-        for number, record in enumerate(records):
-            got.append(f"{number}{record.text}{next(records).text}")
-        self.assertEqual((got, self.committed("pairs")), (["0ab", "1cd", "2ef"], 6))
-        self.assertEqual(asyncio.run(pairs()), ["ab", "cd", "ef"])
-
-    def test_next_repeats_the_batch_of_a_failed_loop_whose_iterator_is_kept(self) -> None:
-        def fail(items: Iterable[object]) -> object:
-            for _ in items:
-                raise KeyError
-            return None
-
-        self.enterContext(patch("ayder._consumer.STUCK_LOOPS", 0))
-        self.fill("kept-alive", *"ab")
-        with self.client.batches("kept-alive", "kept-alive", 1, session=300) as batches:
-            loops: list[Callable[[], object]] = [
-                lambda: fail(enumerate(batches)),
-                lambda: fail(batch for batch in batches),
-                lambda: [fail(batch) for batch in batches],
-            ]
-            for loop in loops:
-                try:
-                    loop()
-                except KeyError:  # Its traceback has the iterator.
-                    self.assertEqual(next(batches)[0].text, "a")
-                batches.fail(IndexError())  # So that batch is not done either.
-                self.assertRaises(IndexError, next, batches)
-            kept = enumerate(batches)
-            with suppress(KeyError):
-                for _ in kept:
-                    raise KeyError
-            self.assertEqual(next(batches)[0].text, "a")
-        self.assertEqual(self.committed("kept-alive"), 0)
-
-    def test_a_loop_goes_on_after_a_header_that_next_has_taken(self) -> None:
-        self.fill("headed", *"abc")
-        records = self.client.consume("headed", "headed", until_end=True)
-        self.assertEqual((next(records).text, [record.text for record in records]), ("a", ["b", "c"]))
 
     def test_two_loops_that_begin_at_once_do_not_share_a_member(self) -> None:
         async def begin_two() -> list[type]:
@@ -600,8 +517,7 @@ class ClientTest(unittest.TestCase):
         self.client.create_topic("poison", partitions=2)
         self.fill("poison", "a")
         other = {"member": "b", "topics": ["poison"], "session_ms": 300_000}
-        self.enterContext(patch("ayder._member.GRACE_SECONDS", 600))
-        self.enterContext(patch("ayder._consumer.STUCK_LOOPS", 0))
+        self.enterContext(patch("ayder._consumer.ATTEMPTS_MAX", None))
         with ThreadPoolExecutor() as threads, self.client.consume("poison", "poison", session=1) as records:
             next(iter(records))
             self.client.request("POST", "/broker/groups/poison/join", other)
@@ -609,24 +525,6 @@ class ClientTest(unittest.TestCase):
             wait_until(
                 lambda: self.client.request("POST", "/broker/groups/poison/heartbeat", {"member": "b"})["assigned"]
             )
-
-    def test_the_member_of_a_dead_task_leaves(self) -> None:
-        async def fail(records: ayder.AsyncConsumer[ayder.Record]) -> None:
-            async for record in records:
-                if record.offset:
-                    raise KeyError
-
-        async def outlive() -> None:
-            async with connect_async() as client:
-                records = client.consume("dead", "dead", session=300)
-                with self.assertRaises(KeyError):
-                    await asyncio.create_task(fail(records))
-                await asyncio.to_thread(wait_until, lambda: not self.members("dead"))
-                self.assertEqual((self.committed("dead"), (await anext(records)).text), (1, "b"))
-
-        self.fill("dead", "a", "b")
-        with patch("ayder._member.GRACE_SECONDS", 0):
-            asyncio.run(outlive())
 
     def test_only_the_finished_prefix_is_committed(self) -> None:
         self.fill("prefix", *"abcde")

@@ -1,14 +1,17 @@
-"""What each way to iterate over a consumer gets, with and without a failure."""
+"""The rules of "Iterating in Python" in docs/reference/libraries.md, for each way to iterate over a consumer."""
 
 import asyncio
 import gc
 import os
 import time
 import unittest
-from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterable, Iterator
-from contextlib import ExitStack, closing, contextmanager, suppress
-from itertools import chain, islice, takewhile
-from typing import Any
+from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from functools import partial
+from inspect import iscoroutinefunction
+from itertools import islice, takewhile
+from typing import Any, NamedTuple
 from unittest.mock import patch
 
 import ayder
@@ -16,351 +19,599 @@ from ayder._http import Connection
 
 SERVER = os.environ["AYDER_SERVER"]
 VALUES = "abcdef"
-PASSES = 9
+RETRIES = 30
+AUTO: dict[str, Any] = {}
 MANUAL = {"auto_commit": False}
+DONE = {"auto_done": False, "hand_over": 0}
 
 
 class Program:
-    """An idiom is one pass of a program, which catches a failure and begins the next pass."""
+    """Its work fails once for each letter in `fails`. It takes records, and batches of one."""
 
-    def __init__(self, client: ayder.Client, fails_at: str) -> None:
-        self.client, self.fails_at, self.group = client, fails_at, os.urandom(8).hex()
+    def __init__(self, client: ayder.Client, fails: str = "") -> None:
+        self.client, self.fails, self.group = client, list(fails), os.urandom(8).hex()
         self.handled = ""
         self.kept: list[object] = []
 
-    def handle(self, record: ayder.Record) -> ayder.Record:
-        if record.text == self.fails_at:
-            self.fails_at = ""
-            raise ConnectionError
-        self.handled += record.text
-        return record
+    def handle(self, item: Any) -> None:
+        self.store([item])
 
-    def each(self, records: Iterable[ayder.Record]) -> None:
-        for record in records:
-            self.handle(record)
+    def each(self, items: Iterable[Any]) -> None:
+        for item in items:
+            self.handle(item)
 
-    def keep(self, wrapper: Iterable[Any]) -> Iterable[Any]:
-        self.kept.append(wrapper)
-        return wrapper
+    def store(self, chunk: list[Any]) -> None:
+        """It handles all or none."""
+        texts = [record_in(item).text for item in chunk]
+        if self.fails and self.fails[0] in texts:
+            raise ConnectionError(self.fails.pop(0))
+        self.handled += "".join(texts)
 
-    def commit(self, records: list[ayder.Record]) -> None:
-        if records:
-            self.client.atomic([ayder.op.commit(self.group, records[-1])])
+    def keep(self, iterator: Any) -> Any:
+        """A variable or a traceback does the same."""
+        self.kept.append(iterator)
+        return iterator
 
-
-def enumerated(p: Program, c: Any) -> None:
-    for _, record in enumerate(c):
-        p.handle(record)
+    def commit_atomically(self, item: Any) -> None:
+        self.client.atomic([ayder.op.commit(self.group, record_in(item))])
 
 
-def kept_enumerate(p: Program, c: Any) -> None:
-    for _ in range(2):
-        p.kept.append(numbered := enumerate(c))
-        with suppress(ConnectionError):
-            for _, record in numbered:
-                p.handle(record)
+def record_in(item: Any) -> ayder.Record:
+    record: ayder.Record = item[0] if isinstance(item, list) else item
+    return record
 
 
-def enumerate_kept_by_its_for(p: Program, c: Any) -> None:
-    with suppress(ConnectionError):
-        for _, record in p.keep(enumerate(c)):
-            p.handle(record)
+def plain(p: Program, c: Any) -> None:
     p.each(c)
 
 
-def slice_of_kept_iterator(p: Program, c: Any) -> None:
-    records = iter(c)
-    p.kept.append(head := islice(records, 2))
-    p.each(head)
-    with suppress(ConnectionError):
-        p.each(records)
+def committing(p: Program, c: Any, keeps: bool = False) -> None:
+    for item in p.keep(iter(c)) if keeps else c:
+        p.handle(item)
+        c.commit()
 
 
-def sliced(p: Program, c: Any) -> None:
-    for record in islice(c, 2):
-        p.handle(record)
-
-
-def registered_iterator(p: Program, c: Any) -> None:
-    with ExitStack() as stack:
-        with suppress(ConnectionError):
-            for record in stack.enter_context(closing(iter(c))):
-                p.handle(record)
-        p.each(c)
-
-
-def own_commit(p: Program, c: Any, size: int = 2) -> None:
-    p.each(list(islice(c, size)))
+def committing_at_the_end(p: Program, c: Any) -> None:
+    p.each(c)
     c.commit()
 
 
-def commit_and_break(p: Program, c: Any) -> None:
-    for record in c:
-        p.commit([p.handle(record)])
-        break
+def committing_atomically(p: Program, c: Any) -> None:
+    for item in c:
+        p.handle(item)
+        p.commit_atomically(item)
 
 
-def nested_slice(p: Program, c: Any) -> None:
-    for _ in range(2):
-        with suppress(ConnectionError):
-            for first in c:
-                p.kept.append(rest := islice(c, 2))
-                p.each(chain([first], rest))
+def marking_done(p: Program, c: Any) -> None:
+    for item in c:
+        p.handle(item)
+        c.done(item)
 
 
-def nested_for(p: Program, c: Any) -> None:
-    for first in c:
-        p.handle(first)
-        for second in c:
-            p.handle(second)
+def breaking(p: Program, c: Any, commits: bool = False) -> None:
+    for item in c:
+        p.handle(item)
+        if record_in(item).text == "c":
             break
+    if commits:
+        c.commit()
+    p.each(c)
 
 
-def nested_retry(p: Program, c: Any) -> None:
-    for first in c:
-        p.handle(first)
-        for _ in range(2):
-            with suppress(ConnectionError):
-                p.each(c)
+def with_header(p: Program, c: Any) -> None:
+    p.handle(next(c))
+    p.each(c)
 
 
-def nested_retry_of_kept_wrapper(p: Program, c: Any) -> None:
-    for first in c:
-        p.handle(first)
-        for _ in range(2):
-            with suppress(ConnectionError):
-                p.each(p.keep(islice(c, None)))
+def only_next(p: Program, c: Any) -> None:
+    while item := next(c, None):
+        p.handle(item)
 
 
-def nested_in_enumerate(p: Program, c: Any) -> None:
-    for _, first in enumerate(c):
-        chunk = [first, *islice(c, 1)]
-        with ExitStack():
-            p.each(chunk)
+def next_of_iter(p: Program, c: Any, commits: bool = False) -> None:
+    while item := next(iter(c), None):
+        p.handle(item)
+        if commits:
+            c.commit()
 
 
-def nested_catch(p: Program, c: Any, size: int | None = None) -> None:
-    for first in c:
-        p.handle(first)
-        with suppress(ConnectionError):
-            p.each(p.keep(islice(c, size)))
+def enumerated(p: Program, c: Any) -> None:
+    for _, item in enumerate(c):
+        p.handle(item)
 
 
-def nested_catch_and_commit(p: Program, c: Any) -> None:
-    for first in c:
-        p.handle(first)
-        with suppress(ConnectionError):
-            p.commit([p.handle(record) for record in islice(c, 1)])
-
-
-def lazy_chunks(p: Program, c: Any) -> None:
-    for chunk in (chain([first], islice(c, 2)) for first in c):
-        p.each(chunk)
-
-
-def wrapped_line(p: Program, c: Any) -> None:
-    for _, first in islice(
-        enumerate(c),
-        100,
-    ):
-        p.handle(first)
-        p.handle(next(c))
-
-
-def one_iterator(p: Program, c: Any) -> None:
-    records = iter(c)
-    for first in records:
-        p.handle(first)
-        p.handle(next(records))
+def mapped(p: Program, c: Any) -> None:
+    list(map(p.handle, c))
 
 
 def zipped(p: Program, c: Any) -> None:
+    for item, _ in zip(c, range(2), strict=False):  # zip drops the third.
+        p.handle(item)
+    p.each(c)
+
+
+def zipped_with_itself(p: Program, c: Any) -> None:
     for pair in zip(c, c, strict=False):
         p.each(pair)
 
 
-def recursive_retry(p: Program, c: Any) -> None:
-    for record in c:
-        try:
-            p.handle(record)
-        except ConnectionError:
-            recursive_retry(p, c)
+def listed(p: Program, c: Any, commits: bool = False) -> None:
+    p.store(list(c))
+    if commits:
+        c.commit()
+
+
+def taken_while(p: Program, c: Any) -> None:
+    for _ in range(RETRIES):
+        p.each(takewhile(lambda item: record_in(item).text != "d", c))
+
+
+def sliced(p: Program, c: Any, size: int = 4, then: str = "") -> None:
+    while chunk := list(islice(c, size)):
+        p.store(chunk)
+        if then == "commit":
+            c.commit()
+        elif then == "atomic":
+            p.commit_atomically(chunk[-1])
+        elif then == "done":
+            c.done(map(record_in, chunk))
+
+
+def named_iterator(p: Program, c: Any, commits: bool = False) -> None:
+    items = iter(c)
+    for first in items:
+        p.store([first, *islice(items, 3)])
+        if commits:
+            c.commit()
+
+
+def kept_iterator(p: Program, c: Any) -> None:
+    for _, item in p.keep(enumerate(c)):
+        p.handle(item)
+    c.commit()
+
+
+def nested_slice(p: Program, c: Any, once: bool = False) -> None:
+    for first in c:
+        p.store([first, *islice(c, 3)])
+        c.commit()
+        if once:
             break
 
 
-# A row has the options, what is handled if nothing fails, and what is handled if "d" fails once.
-IDIOMS: dict[str, tuple[Callable[[Program, Any], object], dict[str, Any], str, str]] = {
-    "for": (Program.each, {}, VALUES, VALUES),
-    "enumerate": (enumerated, {}, VALUES, VALUES),
-    "kept enumerate": (kept_enumerate, {}, VALUES, VALUES),
-    "enumerate kept by its for": (enumerate_kept_by_its_for, {}, VALUES, VALUES),
-    "map": (lambda p, c: list(map(p.handle, c)), {}, VALUES, VALUES),
-    "registered iterator": (registered_iterator, {}, VALUES, VALUES),
-    "islice of a kept iterator": (slice_of_kept_iterator, {}, VALUES, VALUES),
-    "commit()": (own_commit, MANUAL, VALUES, VALUES),
-    "commit() of four": (lambda p, c: own_commit(p, c, 4), MANUAL, VALUES, VALUES),
-    "commit() of one": (lambda p, c: own_commit(p, c, 1), MANUAL, VALUES, VALUES),
-    "atomic commit": (lambda p, c: p.commit([p.handle(r) for r in list(islice(c, 2))]), MANUAL, VALUES, VALUES),
-    "atomic commit and break": (commit_and_break, MANUAL, VALUES, VALUES),
-    "nested islice": (nested_slice, {}, VALUES, VALUES),
-    "nested for": (nested_for, {}, VALUES, "abccdef"),
-    "nested retry": (nested_retry, {}, VALUES, VALUES),
-    "nested retry of a kept wrapper": (nested_retry_of_kept_wrapper, {}, VALUES, VALUES),
-    "nested in enumerate": (nested_in_enumerate, {}, VALUES, "abccdef"),
-    "nested catch": (nested_catch, {}, VALUES, VALUES),
-    "nested catch and commit": (nested_catch_and_commit, MANUAL, VALUES, VALUES),
-    "lazy chunks": (lazy_chunks, {}, VALUES, VALUES),
-    "wrapped line": (wrapped_line, {}, VALUES, VALUES),
-    "one iterator": (one_iterator, {}, VALUES, VALUES),
-    "zip": (zipped, {}, VALUES, "abcde"),  # zip drops the odd one.
-    "recursive retry": (recursive_retry, {}, VALUES, VALUES),
-    # This fails outside any loop, where no iterator sees it.
-    "next": (lambda p, c: p.handle(next(c)), {}, VALUES, "abcef"),
-    # These end just as they would after a failure.
-    "for over islice": (sliced, {}, "abbccddeeff", "abbccdeeff"),
-    "nested islice in a with": (lambda p, c: nested_catch(p, c, 3), {}, "abcddef", VALUES),
-    "list of islice": (lambda p, c: p.each(list(islice(c, 4))), {}, "abcddef", VALUES),
-    "uncommitted list of islice": (lambda p, c: p.each(list(islice(c, 4))), MANUAL, "abcddef", VALUES),
-    "list of one": (lambda p, c: p.each(list(islice(c, 1))), {}, "aaabcdef", "aaabcef"),
-    "islice over map": (lambda p, c: list(islice(map(p.handle, c), 4)), {}, "abcddef", VALUES),
-    "takewhile": (lambda p, c: p.each(takewhile(lambda r: r.text != "e", c)), {}, "abcd", "abcd"),
-    "next of iter": (lambda p, c: p.handle(next(iter(c))), {}, "a" * PASSES, "a" * PASSES),
-}
+def nested_next(p: Program, c: Any) -> None:
+    for first in c:
+        p.store([first, next(c)])
+        c.commit()
 
 
-async def async_for(p: Program, c: Any) -> None:
-    async for record in c:
-        p.handle(record)
+def nested_for(p: Program, c: Any, body: Callable[[Program, Any], None] = committing_at_the_end) -> None:
+    for first in c:
+        p.handle(first)
+        body(p, c)
 
 
-async def take(records: AsyncIterable[ayder.Record], count: int) -> AsyncIterator[ayder.Record]:
-    async for record in records:
-        yield record
+def nested_after_commit(p: Program, c: Any) -> None:
+    for first in c:
+        p.handle(first)
+        c.commit()
+        committing(p, c)
+        break
+
+
+async def async_plain(p: Program, c: Any) -> None:
+    async for item in c:
+        p.handle(item)
+
+
+async def take(items: AsyncIterable[Any], count: int) -> AsyncIterator[Any]:
+    async for item in items:
+        yield item
         if not (count := count - 1):
             break
 
 
-async def async_nested(p: Program, c: Any) -> None:
+async def async_wrapped(p: Program, c: Any) -> None:
+    await async_plain(p, take(c, 99))
+
+
+async def async_with_header(p: Program, c: Any) -> None:
+    p.handle(await anext(c))
+    await async_plain(p, c)
+
+
+async def async_sliced(p: Program, c: Any, size: int = 4, commits: bool = False) -> None:
+    while chunk := [item async for item in take(c, size)]:
+        p.store(chunk)
+        if commits:
+            await c.commit()
+
+
+async def async_nested_slice(p: Program, c: Any) -> None:
     async for first in c:
-        p.handle(first)
-        await async_for(p, take(c, 1))
+        p.store([first, *[item async for item in take(c, 3)]])
+        await c.commit()
 
 
-async def async_nested_retry(p: Program, c: Any) -> None:
+async def async_nested_next(p: Program, c: Any) -> None:
     async for first in c:
-        p.handle(first)
-        for _ in range(2):
-            with suppress(ConnectionError):
-                await async_for(p, c)
+        p.store([first, await anext(c)])
+        await c.commit()
 
 
-async def async_nested_catch(p: Program, c: Any) -> None:
-    async for first in c:
-        p.handle(first)
-        with suppress(ConnectionError):
-            await async_for(p, c)
+class Case(NamedTuple):
+    """The idiom runs again after each failure of its work, until it returns or the consumer raises an error."""
+
+    idiom: Callable[[Program, Any], Any]
+    options: dict[str, Any]
+    fails: str
+    handled: str
+    committed: int  # Once the consumer is closed.
+    raises: bool = False  # The error names batches().
+    nests: bool = False  # Batches raise the error instead, before they commit anything.
 
 
-async def async_pairs(p: Program, c: Any) -> None:
-    async for first in c:
-        p.handle(first)
-        p.handle(await anext(c))
+WORKS = [
+    Case(plain, AUTO, "", VALUES, 6),
+    Case(plain, AUTO, "d", VALUES, 6),
+    Case(plain, AUTO, "d" * 9 + "e" * 9, VALUES, 6),
+    Case(plain, {"commit_each_page": True}, "d", VALUES, 6),
+    Case(plain, MANUAL, "", VALUES, 0),
+    Case(committing, AUTO, "d", VALUES, 6),
+    Case(committing, MANUAL, "d", VALUES, 6),
+    Case(committing_at_the_end, MANUAL, "d", "abc" + VALUES, 6),
+    Case(committing_atomically, MANUAL, "d", VALUES, 6),
+    Case(marking_done, DONE, "d", VALUES, 6),
+    Case(breaking, AUTO, "", "abccdef", 6),
+    Case(breaking, MANUAL, "", "abc" + VALUES, 0),
+    Case(partial(breaking, commits=True), AUTO, "", VALUES, 6),
+    Case(partial(breaking, commits=True), MANUAL, "", VALUES, 3),
+    Case(with_header, AUTO, "", VALUES, 6),
+    Case(with_header, AUTO, "d", VALUES, 6),
+    Case(with_header, MANUAL, "", VALUES, 0),
+    Case(only_next, AUTO, "", VALUES, 6),
+    Case(partial(next_of_iter, commits=True), AUTO, "d", VALUES, 6),
+    Case(enumerated, AUTO, "d", VALUES, 6),
+    Case(mapped, AUTO, "d", VALUES, 6),
+    Case(zipped, AUTO, "", VALUES, 6),
+    Case(listed, AUTO, "", VALUES, 6),
+    Case(partial(listed, commits=True), MANUAL, "d", VALUES, 6),
+    Case(sliced, AUTO, "", "abcddef", 6),
+    Case(partial(sliced, then="commit"), AUTO, "", VALUES, 6),
+    Case(partial(sliced, then="commit"), MANUAL, "bf", VALUES, 6),
+    Case(partial(sliced, then="atomic"), MANUAL, "bf", VALUES, 6),
+    Case(partial(sliced, then="done"), DONE, "bf", VALUES, 6),
+    Case(partial(sliced, size=1, then="commit"), AUTO, "d", VALUES, 6),
+    Case(partial(sliced, size=1, then="commit"), MANUAL, "d", VALUES, 6),
+    Case(named_iterator, AUTO, "", VALUES, 6),
+    Case(partial(named_iterator, commits=True), MANUAL, "bf", VALUES, 6),
+    Case(nested_slice, MANUAL, "bf", VALUES, 6, nests=True),
+    Case(partial(nested_slice, once=True), MANUAL, "", "abcd", 4, nests=True),
+    Case(nested_next, MANUAL, "c", VALUES, 6, nests=True),
+    Case(nested_for, MANUAL, "d", "abc" + VALUES, 6, nests=True),
+    Case(nested_after_commit, AUTO, "", VALUES, 6),
+    Case(nested_after_commit, MANUAL, "", VALUES, 6),
+    Case(async_plain, AUTO, "d", VALUES, 6),
+    Case(async_plain, MANUAL, "d", "abc" + VALUES, 0),
+    Case(async_wrapped, AUTO, "d", VALUES, 6),
+    Case(async_wrapped, MANUAL, "d", "abc" + VALUES, 0),
+    Case(async_with_header, AUTO, "d", VALUES, 6),
+    Case(async_sliced, AUTO, "", "abcddef", 6),
+    Case(partial(async_sliced, commits=True), MANUAL, "bf", VALUES, 6),
+    Case(async_nested_slice, MANUAL, "bf", VALUES, 6, nests=True),
+    Case(async_nested_next, MANUAL, "c", VALUES, 6, nests=True),
+]
+
+RAISES = [
+    Case(plain, AUTO, "d" * RETRIES, "abc", 3, raises=True),
+    Case(committing, MANUAL, "d" * RETRIES, "abc", 3, raises=True),
+    Case(marking_done, DONE, "d" * RETRIES, "abc", 3, raises=True),
+    Case(next_of_iter, AUTO, "", "a" * 10, 0, raises=True),
+    Case(taken_while, AUTO, "", "abc", 3, raises=True),
+    Case(partial(sliced, size=1), AUTO, "", "a" * 10, 0, raises=True),
+    Case(sliced, MANUAL, "", "abcd" * 10, 0, raises=True),
+    Case(zipped_with_itself, AUTO, "", "", 0, raises=True),
+    Case(nested_slice, AUTO, "", "", 0, raises=True),
+    Case(nested_next, AUTO, "", "", 0, raises=True),
+    Case(nested_for, AUTO, "", "a", 0, raises=True),
+    Case(partial(nested_for, body=committing), MANUAL, "", "ab", 0, raises=True, nests=True),
+    Case(kept_iterator, AUTO, "d", "abc", 3, raises=True),
+    Case(partial(committing, keeps=True), MANUAL, "a", "b", 0, raises=True, nests=True),
+    Case(async_plain, AUTO, "d" * RETRIES, "abc", 3, raises=True),
+    Case(partial(async_sliced, size=1), AUTO, "", "a" * 10, 0, raises=True),
+    Case(async_nested_slice, AUTO, "", "", 0, raises=True),
+    Case(async_nested_next, AUTO, "", "", 0, raises=True),
+]
+
+# These ask for more before their work has succeeded. A consumer gets the same calls as from a loop that works.
+ASKS_TOO_EARLY = [
+    Case(only_next, AUTO, "d", "abcef", 6),
+    Case(listed, AUTO, "d", "", 6),
+    Case(partial(sliced, then="commit"), AUTO, "b", "def", 6),
+    Case(named_iterator, AUTO, "b", "def", 6),
+]
+
+# Its retry makes the same calls as `nested_for`, so all that the consumer can do is to warn.
+KEEPS_A_FAILED_LOOP = Case(kept_iterator, MANUAL, "d", "abcef", 6)
 
 
-async def async_atomic(p: Program, c: Any) -> None:
-    p.commit([p.handle(record) async for record in take(c, 2)])
-
-
-ASYNC_IDIOMS: dict[str, tuple[Callable[[Program, Any], Awaitable[None]], dict[str, Any], str, str]] = {
-    "async for": (async_for, {}, VALUES, VALUES),
-    "async nested": (async_nested, {}, VALUES, "abccdef"),
-    "async nested retry": (async_nested_retry, {}, VALUES, VALUES),
-    "async nested catch": (async_nested_catch, {}, VALUES, VALUES),
-    "anext in the body": (async_pairs, {}, VALUES, VALUES),
-    "async atomic commit": (async_atomic, MANUAL, VALUES, VALUES),
-    "async break": (lambda p, c: async_for(p, take(c, 4)), {}, "abcddef", VALUES),
-}
-
-
-def fall_back(p: Program, c: Any, slow_path: Callable[[Program, Any], object] = Program.each) -> None:
-    for record in c:
-        try:
-            p.handle(record)
-            continue
-        except ConnectionError:
-            pass
-        slow_path(p, c)
-        return
-
-
-def committing(p: Program, c: Any) -> None:
-    for record in c:
-        p.handle(record)
-        c.commit()
-
-
-def with_next(p: Program, c: Any) -> None:
-    for record in c:
-        p.each([record, *filter(None, [next(c, None)])])
-
-
-def in_slices(p: Program, c: Any) -> None:
-    while chunk := list(islice(c, 2)):
-        p.each(chunk)
-        c.commit()
+def wait_until(condition: Callable[[], object]) -> None:
+    give_up_at = time.monotonic() + 120
+    while not condition():
+        assert time.monotonic() < give_up_at
+        time.sleep(0.01)
 
 
 class LoopsTest(unittest.TestCase):
     def setUp(self) -> None:
         self.client = self.enterContext(ayder.Client(SERVER, token="dev", timeout=120))
         self.topic = os.urandom(8).hex()
+        self.client.create_topic(self.topic, partitions=2)
         self.fill()
-        self.enterContext(patch.multiple("ayder._member", GRACE_SECONDS=600, CLEANUP_SECONDS=120))
+        self.enterContext(patch("ayder._member.CLEANUP_SECONDS", 120))
+        self.log = self.enterContext(patch("ayder._errors._logger")).log
 
-    def fill(self, values: Iterable[str] = VALUES) -> None:
-        self.client.produce_batch(self.topic, list(values), partition=0)
+    def fill(self, values: Iterable[str] = VALUES, partition: int = 0) -> None:
+        self.client.produce_batch(self.topic, list(values), partition=partition)
 
-    def consume(self, group: str, **options: Any) -> ayder.Consumer[ayder.Record]:
-        return self.client.consume(self.topic, group, session=300, until_end=True, **options)
+    def consume(self, group: str, client: Any = None, batches: bool = False, **options: Any) -> Any:
+        client, options = client or self.client, {"session": 300, "until_end": True, **options}
+        if batches:
+            return client.batches(self.topic, group, 1, **options)
+        return client.consume(self.topic, group, **options)
 
-    def run_idiom(self, name: str, fails_at: str) -> str:
-        p = Program(self.client, fails_at)
-        if name in ASYNC_IDIOMS:
-            asyncio.run(self.run_async(p, name))
-            return p.handled
-        idiom, options, *_ = IDIOMS[name]
-        with self.consume(p.group, **options) as records:
-            for _ in range(PASSES):
-                with suppress(ConnectionError, StopIteration):
-                    idiom(p, records)
-        return p.handled
+    def describe(self, group: str) -> Any:
+        """A group without offsets and members does not exist."""
+        try:
+            return self.client.request("GET", f"/broker/groups/{group}")
+        except ayder.ServerError as error:
+            self.assertEqual(error.code, "unknown_group")
+            return {"partitions": [], "members": []}
 
-    async def run_async(self, p: Program, name: str) -> None:
-        idiom, options, *_ = ASYNC_IDIOMS[name]
-        async with (
-            ayder.AsyncClient(SERVER, token="dev", timeout=120) as client,
-            client.consume(self.topic, p.group, session=300, until_end=True, **options) as records,
+    def committed(self, group: str) -> int:
+        return sum(p["next_offset"] - p["lag"] for p in self.describe(group)["partitions"])
+
+    def members(self, group: str) -> list[str]:
+        return [member["member"] for member in self.describe(group)["members"]]
+
+    def outcome(self, case: Case, batches: bool) -> tuple[str, int, bool]:
+        async def run_async() -> None:
+            async with (
+                ayder.AsyncClient(SERVER, token="dev", timeout=120) as client,
+                self.consume(p.group, client, batches, **case.options) as c,
+            ):
+                for _ in range(RETRIES):
+                    with suppress(ConnectionError):
+                        await case.idiom(p, c)
+                        return
+
+        def run() -> None:
+            with self.consume(p.group, None, batches, **case.options) as c:
+                for _ in range(RETRIES):
+                    with suppress(ConnectionError):
+                        case.idiom(p, c)
+                        return
+
+        p, raises = Program(self.client, case.fails), False
+        try:
+            asyncio.run(run_async()) if iscoroutinefunction(case.idiom) else run()
+        except ayder.AyderError as error:
+            self.assertIn("batches()", str(error))
+            raises = True
+        self.assertEqual(self.members(p.group), [])
+        return p.handled, self.committed(p.group), raises
+
+    def check(self, cases: list[Case]) -> None:
+        for case in cases:
+            want = case.handled, case.committed, case.raises
+            with self.subTest(case=case):
+                self.assertEqual(self.outcome(case, batches=False), want)
+                if case.nests:
+                    self.assertEqual(self.outcome(case, batches=True)[1:], (0, True))
+                elif "commit_each_page" not in case.options:
+                    self.assertEqual(self.outcome(case, batches=True), want)
+
+    def test_idioms_that_work(self) -> None:
+        self.check(WORKS)
+
+    def test_idioms_that_raise_an_error(self) -> None:
+        self.check(RAISES)
+
+    def test_idioms_that_ask_too_early(self) -> None:
+        self.check(ASKS_TOO_EARLY)
+
+    def test_only_a_repeat_or_an_inner_loop_warns_and_only_once(self) -> None:
+        for case, warnings in (
+            (Case(partial(sliced, then="atomic"), MANUAL, "", VALUES, 6), 0),
+            (Case(with_header, AUTO, "", VALUES, 6), 0),
+            (Case(plain, AUTO, "bd", VALUES, 6), 1),
+            (Case(nested_slice, MANUAL, "", VALUES, 6), 1),
+            (KEEPS_A_FAILED_LOOP, 1),
         ):
-            for _ in range(PASSES):
-                with suppress(ConnectionError, StopAsyncIteration):
-                    await idiom(p, records)
+            self.log.reset_mock()
+            self.assertEqual(self.outcome(case, batches=False), (case.handled, case.committed, False))
+            self.assertEqual(["batches()" in call.args[1] for call in self.log.call_args_list], [True] * warnings)
 
-    @contextmanager
-    def warns_once(self, text: str = "call commit()") -> Iterator[None]:
-        with self.assertLogs("ayder", "WARNING") as logs:
-            yield
-        self.assertEqual(sum(text in line for line in logs.output), 1)
+    def test_a_program_that_retries_every_error_skips_nothing(self) -> None:
+        for idiom, options, fails, want in (
+            (plain, AUTO, "d" * 25, VALUES),
+            (kept_iterator, AUTO, "d", VALUES),
+            (partial(committing, keeps=True), MANUAL, "d", "abcedef"),
+        ):
+            p = Program(self.client, fails)
+            with self.subTest(idiom=idiom), self.consume(p.group, **options) as c:
+                for _ in range(RETRIES):
+                    with suppress(ConnectionError, ayder.AyderError):
+                        idiom(p, c)
+            self.assertEqual((p.handled, self.committed(p.group)), (want, 6))
 
-    def test_without_a_failure_each_record_comes_once_or_there_is_a_warning(self) -> None:
-        for name, (_, _, want, _) in (IDIOMS | ASYNC_IDIOMS).items():
-            with self.subTest(name), self.assertNoLogs("ayder", "WARNING") if want == VALUES else self.warns_once():
-                self.assertEqual(self.run_idiom(name, ""), want)
+    def test_a_record_that_always_fails_is_noticed_while_another_partition_gets_on(self) -> None:
+        p = Program(self.client, "d" * RETRIES)
+        with self.assertRaisesRegex(ayder.AyderError, "/0/3 unfinished"), self.consume(p.group, until_end=False) as c:
+            for _ in range(RETRIES):
+                self.fill("x", partition=1)
+                with suppress(ConnectionError):
+                    p.each(c)
+        self.assertEqual(p.handled.replace("x", ""), "abc")
 
-    def test_a_record_that_fails_in_a_loop_comes_again(self) -> None:
-        with self.assertLogs("ayder", "WARNING"):
-            for name, (_, _, _, want) in (IDIOMS | ASYNC_IDIOMS).items():
-                with self.subTest(name):
-                    self.assertEqual(self.run_idiom(name, "d"), want)
+    def test_an_exception_that_closes_the_consumer_commits_only_what_is_finished(self) -> None:
+        for idiom, options, want in ((plain, AUTO, 3), (plain, MANUAL, 0), (nested_slice, MANUAL, 0)):
+            p = Program(self.client, "d")
+            with self.assertRaises(ConnectionError), self.consume(p.group, **options) as c:
+                idiom(p, c)
+            self.assertEqual((self.committed(p.group), self.members(p.group)), (want, []))
+
+    def test_nothing_is_committed_in_the_background_during_the_work_on_a_chunk(self) -> None:
+        async def work(p: Program) -> None:
+            """The chunk is at hand, so no other task runs while it is taken."""
+            async with (
+                ayder.AsyncClient(SERVER, token="dev", timeout=120) as client,
+                self.consume(p.group, client) as c,
+            ):
+                chunk = [record async for record in take(c, 4)]
+                await asyncio.sleep(0.3)  # A commit would be made by now.
+                p.store(chunk)
+                self.assertEqual((p.handled, self.committed(p.group)), ("abcd", 0))
+
+        self.enterContext(patch("ayder._member.STEP_SECONDS", 600))
+        self.enterContext(patch("ayder._feed.STALE_SECONDS", 600))
+        asyncio.run(work(Program(self.client)))
+
+    def test_between_loops_the_member_stays_and_a_rebalance_repeats_no_chunk(self) -> None:
+        def assigned() -> Any:
+            return self.client.request("POST", f"/broker/groups/{p.group}/heartbeat", {"member": "b"})["assigned"]
+
+        def other_gets_on() -> bool:
+            p.store(list(islice(c, 1)))
+            c.commit()
+            return bool(assigned())
+
+        self.fill(VALUES.upper(), partition=1)
+        self.enterContext(patch("ayder._feed.STALE_SECONDS", 0))
+        p, other = Program(self.client), {"member": "b", "topics": [self.topic], "session_ms": 300_000}
+        with self.consume(p.group, member="a", until_end=False, **MANUAL) as c:
+            chunk = list(islice(c, 2))
+            self.client.request("POST", f"/broker/groups/{p.group}/join", other)
+            self.assertEqual((assigned(), sorted(self.members(p.group))), ([], ["a", "b"]))
+            p.store(chunk)
+            c.commit()
+            wait_until(other_gets_on)
+        self.assertEqual((len(set(p.handled)), self.committed(p.group)), (len(p.handled), len(p.handled)))
+
+    def test_at_its_end_the_member_stays_until_all_is_committed(self) -> None:
+        p = Program(self.client)
+        c = self.consume(p.group, member="a", **MANUAL)
+        p.each(c)
+        self.assertEqual((p.handled, self.committed(p.group), self.members(p.group)), (VALUES, 0, ["a"]))
+        c.commit()
+        self.fill()
+        self.assertEqual((list(c), self.committed(p.group), self.members(p.group)), ([], 6, []))
+
+    def test_chunks_reach_the_end_of_a_busy_topic(self) -> None:
+        p = Program(self.client)
+        with self.consume(p.group, **MANUAL) as c, patch("ayder._feed.STALE_SECONDS", 600):
+            while chunk := list(islice(c, 2)):
+                p.store(chunk)
+                c.commit()
+                self.fill()
+        self.assertEqual((p.handled, self.committed(p.group)), (VALUES, 6))
+
+    def test_a_failed_first_record_comes_again_in_a_group_that_starts_at_the_end(self) -> None:
+        p = Program(self.client, "x")
+        with self.consume(p.group, start="latest", until_end=False, **MANUAL) as c, ThreadPoolExecutor() as threads:
+            failing = threads.submit(p.each, c)
+            wait_until(lambda: self.members(p.group))
+            self.fill("x")
+            self.assertIsInstance(failing.exception(), ConnectionError)
+            self.assertEqual(next(c).text, "x")
+
+    def test_a_failed_batch_comes_again_without_what_is_committed(self) -> None:
+        with self.client.batches(self.topic, self.topic, 3, session=300) as batches:
+            self.client.atomic([ayder.op.commit(self.topic, next(iter(batches))[0])])
+            self.assertEqual(([r.text for r in next(batches)], self.committed(self.topic)), ([*"bcd"], 1))
+
+    def test_a_dropped_consumer_leaves_without_the_collector(self) -> None:
+        def refused(p: Program, c: Any) -> None:
+            next(c)
+            self.client.request("POST", f"/broker/groups/{p.group}/leave", {"member": "a"})
+            with suppress(ayder.ServerError):
+                c.commit()
+            self.client.request("POST", f"/broker/groups/{p.group}/join", {"member": "a", "topics": [self.topic]})
+
+        def failed(_: Program, c: Any) -> None:
+            for _record in c:
+                try:
+                    raise ConnectionError
+                except ConnectionError as error:  # Its traceback has the consumer.
+                    c.fail(error)
+                break
+
+        self.addCleanup(gc.enable)
+        gc.disable()
+        idioms: list[tuple[Callable[[Program, Any], object], int]] = [
+            (plain, 3),
+            (only_next, 3),
+            (sliced, 3),
+            (nested_slice, 0),
+            (next_of_iter, 0),
+            (refused, 0),
+            (failed, 0),
+        ]
+        for idiom, want in idioms:
+            p = Program(self.client, "d")
+            with self.subTest(idiom=idiom):
+                with suppress(ConnectionError, ayder.AyderError):
+                    idiom(p, self.consume(p.group, member="a"))
+                wait_until(lambda: not self.members(p.group))  # noqa: B023
+                self.assertEqual(self.committed(p.group), want)
+
+    def test_a_dropped_async_consumer_leaves_without_the_collector(self) -> None:
+        async def endless(p: Program, client: ayder.AsyncClient) -> None:
+            async for record in self.consume(p.group, client, until_end=False):
+                p.handle(record)
+
+        async def main() -> None:
+            async with ayder.AsyncClient(SERVER, token="dev", timeout=120) as client:
+                for idiom in (async_plain, async_wrapped, async_with_header, async_sliced):
+                    p = Program(self.client, "d")
+                    with suppress(ConnectionError):
+                        await idiom(p, self.consume(p.group, client))
+                    await has_left(p, 3)
+                p = Program(self.client)
+                cancelled = asyncio.create_task(endless(p, client))  # It keeps its traceback.
+                await asyncio.to_thread(wait_until, lambda: p.handled == VALUES)
+                cancelled.cancel()
+                await has_left(p, 6)
+
+        async def has_left(p: Program, committed: int) -> None:
+            await asyncio.to_thread(wait_until, lambda: not self.members(p.group))
+            self.assertEqual(self.committed(p.group), committed)
+
+        self.addCleanup(gc.enable)
+        gc.disable()
+        asyncio.run(main())
+
+    def test_a_wait_that_is_cancelled_keeps_the_member_and_its_place(self) -> None:
+        async def poll(p: Program, options: dict[str, Any]) -> None:
+            async with (
+                ayder.AsyncClient(SERVER, token="dev", timeout=120) as client,
+                client.batches(self.topic, p.group, 4, 600, session=300, **options) as batches,
+            ):
+                p.store(await anext(batches))
+                generation = self.describe(p.group)["generation"]
+                for _ in range(12):
+                    with self.assertRaises(TimeoutError):
+                        await asyncio.wait_for(anext(batches), 0.01)
+                self.fill("gh")
+                p.store(await anext(batches))
+                await batches.commit()
+                self.assertEqual(self.describe(p.group)["generation"], generation)
+
+        for options in (AUTO, MANUAL):
+            p, self.topic = Program(self.client), os.urandom(8).hex()
+            self.fill()
+            asyncio.run(poll(p, options))
+            self.assertEqual((p.handled, self.committed(p.group)), (VALUES + "gh", 8))
 
     def test_an_idle_timeout_yields_empty_batches_and_keeps_the_member(self) -> None:
         def group() -> Any:
@@ -392,248 +643,3 @@ class LoopsTest(unittest.TestCase):
         ):
             for _ in client.batches(self.topic, self.topic, session=300, idle_timeout=0.001):
                 self.assertLess(time.monotonic(), give_up_at)
-
-    def test_waiting_again_after_a_cancelled_wait_warns(self) -> None:
-        async def wait(times: int) -> None:
-            async with ayder.AsyncClient(SERVER, token="dev", timeout=120) as client:
-                batches = client.batches(self.topic, self.topic, wait=600)
-                for _ in range(times):
-                    with self.assertRaises(TimeoutError):
-                        await asyncio.wait_for(anext(batches), 0.02)
-
-        with self.assertNoLogs("ayder", "WARNING"):
-            asyncio.run(wait(1))
-        with self.warns_once("idle_timeout"):
-            asyncio.run(wait(3))
-
-    def all_chunks_are_slow(self) -> None:
-        self.enterContext(patch("ayder._member.GRACE_SECONDS", -1))
-
-    def await_leave(self, group: str) -> None:
-        while self.client.request("GET", f"/broker/groups/{group}")["members"]:
-            time.sleep(0.01)
-
-    def test_a_slow_export_keeps_its_place_with_one_iterator(self) -> None:
-        self.all_chunks_are_slow()
-        with self.consume(self.topic, **MANUAL) as consumer:
-            records = iter(consumer)
-            for want in ("ab", "cd", "ef", ""):
-                self.assertEqual("".join(r.text for r in islice(records, 2)), want)
-                time.sleep(0.05)  # A member that leaves would have begun to.
-
-    def test_a_slow_first_chunk_comes_again(self) -> None:
-        def refused_commit(p: Program, c: Any) -> None:
-            self.client.atomic([ayder.op.commit(p.group, list(islice(c, 2))[-1]), {"unknown": {}}])
-
-        cases: dict[str, tuple[Callable[[Program, Any], object], dict[str, Any], str]] = {
-            "refused commit": (refused_commit, MANUAL, "a"),
-            "failure in the loop": (sliced, MANUAL, "a"),
-            "slice of one": (lambda _, c: list(islice(c, 1)), MANUAL, "a"),
-            "uncommitted slice": (lambda _, c: list(islice(c, 2)), MANUAL, "a"),
-            "automatic commits": (lambda _, c: list(islice(c, 2)), {}, "b"),
-        }
-        self.all_chunks_are_slow()
-        for name, (idiom, options, want) in cases.items():
-            p = Program(self.client, "b")
-            with self.subTest(name), self.warns_once(), self.consume(p.group, **options) as records:
-                with suppress(ConnectionError, ayder.ServerError):
-                    idiom(p, records)
-                self.assertEqual(next(records).text, want)
-
-    def test_an_outage_before_the_first_commit_loses_nothing(self) -> None:
-        self.all_chunks_are_slow()  # As with a pause of a second before each retry.
-        p = Program(self.client, "")
-        with self.consume(p.group, **MANUAL) as records:
-            for attempt in range(PASSES):
-                chunk = list(islice(records, 2))
-                if attempt >= 2:  # The database is back.
-                    p.each(chunk)
-                    records.commit()
-        self.assertEqual(p.handled, VALUES)
-
-    def test_an_abandoned_chunk_frees_its_partitions(self) -> None:
-        self.all_chunks_are_slow()
-        with self.consume(self.topic, **MANUAL) as records:
-            first, _ = islice(records, 2)
-            self.client.atomic([ayder.op.commit(self.topic, first)])
-            self.await_leave(self.topic)
-            records.commit()
-            with self.warns_once("another member may have repeated"):
-                self.assertEqual(next(records).text, "c")
-
-    def test_a_slow_chunk_that_lacks_its_commit_comes_again_whole(self) -> None:
-        p = Program(self.client, "c")
-        with patch("ayder._member.GRACE_SECONDS", 0), self.warns_once(), self.consume(p.group, **MANUAL) as records:
-            for _ in range(PASSES):
-                with suppress(ConnectionError):
-                    own_commit(p, records)
-        self.assertEqual(p.handled, VALUES)
-
-    def test_slow_chunks_keep_their_end(self) -> None:
-        p = Program(self.client, "")
-        self.all_chunks_are_slow()
-        with self.warns_once("left between two loops"), self.consume(p.group, **MANUAL) as records:
-            for _ in range(PASSES):
-                p.commit([p.handle(record) for record in list(islice(records, 2))])
-                self.fill()
-                self.await_leave(p.group)
-        self.assertEqual(p.handled, VALUES)
-
-    def test_any_other_later_loop_reads_what_is_there_at_its_beginning(self) -> None:
-        self.all_chunks_are_slow()
-        wrappers: list[Callable[[Any], Any]] = [lambda c: c, iter, lambda c: c, lambda c: islice(c, 99)]
-        with self.consume(self.topic) as records:
-            for wrap in wrappers:
-                got = ""
-                for record in wrap(records):
-                    if (got := got + record.text) == VALUES:
-                        records.commit()
-                        break
-                self.assertEqual(got, VALUES)
-                self.fill()
-
-    def test_a_later_async_loop_reads_what_is_there_at_its_beginning(self) -> None:
-        async def load() -> None:
-            async with (
-                ayder.AsyncClient(SERVER, token="dev", timeout=120) as client,
-                client.consume(self.topic, p.group, session=300, until_end=True) as records,
-            ):
-                for _ in range(3):
-                    async for record in records:
-                        if p.handle(record).text == "f":
-                            await records.commit()
-                            break
-                    self.fill()
-                    await asyncio.to_thread(self.await_leave, p.group)
-
-        p = Program(self.client, "")
-        self.all_chunks_are_slow()
-        asyncio.run(load())
-        self.assertEqual(p.handled, VALUES * 3)
-
-    def rest(self, group: str) -> str:
-        return "".join(record.text for record in self.consume(group, **MANUAL))
-
-    def test_a_record_whose_loop_never_asks_again_comes_in_the_next_run(self) -> None:
-        for slow_path in (Program.each, committing, with_next, in_slices, nested_for):
-            for options in ({}, MANUAL, {"commit_each_page": True}):
-                p = Program(self.client, "c")
-                with self.subTest(slow_path.__name__, **options):
-                    with self.warns_once("loop inside another"), self.consume(p.group, **options) as records:
-                        fall_back(p, records, slow_path)
-                        records.commit()
-                    self.assertEqual((p.handled, self.rest(p.group)), ("abdef", "cdef"))
-
-    def test_a_batch_whose_async_loop_never_asks_again_comes_in_the_next_run(self) -> None:
-        async def peek() -> None:
-            async with (
-                ayder.AsyncClient(SERVER, token="dev", timeout=120) as client,
-                client.batches(self.topic, self.topic, 2, session=300, until_end=True) as batches,
-            ):
-                async for _ in batches:
-                    self.assertEqual(len([batch async for batch in batches]), 2)
-                    break
-
-        with self.warns_once("loop inside another"):
-            asyncio.run(peek())
-        self.assertEqual(self.rest(self.topic), VALUES)
-
-    def test_each_level_of_loops_holds_its_record_in_its_own_partition(self) -> None:
-        self.topic = os.urandom(8).hex()
-        self.client.create_topic(self.topic, partitions=2)
-        for partition, value in enumerate("ab"):
-            self.client.produce(self.topic, value, partition=partition)
-        with self.warns_once("loop inside another"), self.consume(self.topic) as records:
-            for _ in records:
-                for _ in records:
-                    self.assertEqual(list(records), [])
-                break
-        self.assertEqual(sorted(self.rest(self.topic)), ["a", "b"])
-
-    def test_chunks_of_nested_loops_are_committed_when_the_outer_loop_asks_again(self) -> None:
-        for group, options in ((self.topic, {}), (self.topic + "-manual", MANUAL)):
-            checked = self.warns_once("loop inside another") if options else self.assertNoLogs("ayder", "WARNING")
-            with checked, self.consume(group, **options) as records:
-                for first in records:
-                    while self.client.request("GET", f"/broker/groups/{group}")["lag"] != len(VALUES) - first.offset:
-                        time.sleep(0.01)
-                    list(islice(records, 3))
-                    if options:
-                        records.commit()
-            self.assertEqual(self.rest(group), "")
-
-    def test_a_program_that_never_returns_to_its_outer_loop_reaches_the_end(self) -> None:
-        def chunk_of(records: Iterable[ayder.Record]) -> list[ayder.Record]:
-            for first in records:
-                return [first, *islice(records, 2)]
-            return []
-
-        for options in ({}, MANUAL):
-            for skipped, want in ((0, "abcaabcdeccdefeef"), (1, "bcabdecdfef")):  # 1 only looks at the first.
-                p = Program(self.client, "")
-                with self.subTest(skipped, **options), self.assertLogs("ayder", "WARNING"):
-                    with self.consume(p.group, **options) as records:
-                        for _ in range(PASSES):
-                            p.each(chunk_of(records)[skipped:])
-                            records.commit()
-                    self.assertEqual((p.handled, self.rest(p.group)), (want, ""))
-
-        with self.subTest("no commit"), self.assertLogs("ayder", "WARNING") as logs:
-            p = Program(self.client, "")
-            with self.consume(p.group) as records:
-                for _ in range(2 * PASSES):
-                    p.each(chunk_of(records))
-            self.assertEqual("".join(dict.fromkeys(p.handled)), VALUES)
-        self.assertIn("only its last record comes again", str(logs.output))
-
-    def test_a_chunk_of_nested_loops_comes_again_whole_after_it_has_failed(self) -> None:
-        p = Program(self.client, "")
-        with self.assertLogs("ayder", "WARNING"), self.consume(p.group) as records:
-            for fails in (True, False):
-                for first in records:
-                    chunk = [first, *islice(records, 2)]
-                    if fails:
-                        break
-                    p.each(chunk)
-        self.assertEqual(p.handled, VALUES)
-
-    def test_a_record_that_is_committed_first_holds_nothing_back(self) -> None:
-        with self.assertNoLogs("ayder", "WARNING"), self.consume(self.topic) as records:
-            for _ in records:
-                records.commit()
-                self.assertEqual(len(list(records)), 5)
-                break
-        self.assertEqual(self.rest(self.topic), "")
-
-    def test_an_inner_loop_that_holds_commits_back_for_long_warns(self) -> None:
-        with patch("ayder._member.WARN_SECONDS", -1), self.consume(self.topic) as records:
-            for _ in records:
-                with self.warns_once("loop inside another"):
-                    list(records)
-
-    def test_a_failed_batch_comes_again_without_what_is_committed(self) -> None:
-        with self.warns_once(), self.client.batches(self.topic, self.topic, 3, session=300) as batches:
-            self.client.atomic([ayder.op.commit(self.topic, next(iter(batches))[0])])
-            self.assertEqual([r.text for r in next(batches)], ["b", "c"])
-
-    def test_a_failed_record_comes_again_although_it_is_deleted(self) -> None:
-        with self.warns_once(), self.consume(self.topic) as records:
-            first = next(iter(records))
-            self.client.request(
-                "POST", "/broker/delete-before", {"topic": self.topic, "partition": 0, "before_offset": 3}
-            )
-            self.assertEqual(next(records), first)
-
-    def test_fast_chunks_never_walk_the_heap(self) -> None:
-        def get_referrers(source: object) -> list[object]:
-            walks.append(None)
-            return walk(source)
-
-        walk, walks = gc.get_referrers, list[None]()
-        for options in ({}, MANUAL):
-            p = Program(self.client, "")
-            walks.clear()
-            with patch("gc.get_referrers", get_referrers), self.consume(p.group, **options) as c:
-                for _ in range(PASSES):
-                    own_commit(p, c)
-            self.assertEqual((p.handled, len(walks)), (VALUES, 0))

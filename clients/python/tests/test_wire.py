@@ -393,7 +393,6 @@ class MemberTest(unittest.TestCase):
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         self.addCleanup(server.shutdown)
         self.enterContext(patch("ayder._committer.COMMIT_SECONDS", 0.001))
-        self.enterContext(patch("ayder._member.GRACE_SECONDS", 600))
         self.enterContext(patch("ayder._feed.STALE_SECONDS", 600))
         self.threads = self.enterContext(ThreadPoolExecutor())
         self.client = ayder.Client(f"127.0.0.1:{server.server_port}", timeout=120, retry_for=0)
