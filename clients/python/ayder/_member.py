@@ -432,7 +432,8 @@ class Member:
 
     def _commit_call(self, offsets: Offsets) -> Call:
         fields: dict[str, object] = {"offsets": offset_list(offsets)}
-        if self._membership.joined:  # After the loop only histories are checked. No commit moves back another's.
+        # After the loop only histories are checked. No commit moves back another's.
+        if self._membership.joined and not self._at_end:
             fields |= {"member": self._membership.id, "generation": self._generation}
         return self._membership.call("/commit", fields)
 
