@@ -67,11 +67,11 @@ class Consuming:
         if not self._asking.acquire(blocking=False):
             raise AyderError("another loop is waiting for this consumer: give each thread or task its own")
         try:
-            if loop in self._loops:  # Asking again also finishes what the loops in its body have got.
+            if loop in self._loops and not self._group.auto_done:  # `done` tells what its inner loops have finished.
                 del self._loops[self._loops.index(loop) + 1 :]
             if not (member := await self._member_for(loop)):
                 return None
-            if self._loops not in ([], [loop]):
+            if self._loops not in ([], [loop]) and not member.is_ending():
                 await self._follow_others(member, loop)
             if not (loop.of_next or loop in self._loops):
                 self._loops.append(loop)

@@ -191,6 +191,20 @@ def nested_for(p: Program, c: Any, body: Callable[[Program, Any], None] = commit
         body(p, c)
 
 
+def nested_catch(p: Program, c: Any) -> None:
+    for first in c:
+        with suppress(ConnectionError):
+            p.store([first, *islice(c, 3)])
+            c.commit()
+
+
+def nested_without_commit(p: Program, c: Any, then: str = "") -> None:
+    for first in c:
+        p.store(chunk := [first, *islice(c, 3)])
+        if then == "done":
+            c.done(map(record_in, chunk))
+
+
 def nested_after_commit(p: Program, c: Any) -> None:
     for first in c:
         p.handle(first)
@@ -287,6 +301,8 @@ WORKS = [
     Case(partial(named_iterator, commits=True), MANUAL, "bf", VALUES, 6),
     Case(nested_slice, MANUAL, "bf", VALUES, 6, nests=True),
     Case(partial(nested_slice, once=True), MANUAL, "", "abcd", 4, nests=True),
+    Case(nested_catch, MANUAL, "bf", VALUES, 6, nests=True),
+    Case(partial(nested_without_commit, then="done"), DONE, "b", VALUES, 6),
     Case(nested_next, MANUAL, "c", VALUES, 6, nests=True),
     Case(nested_for, MANUAL, "d", "abc" + VALUES, 6, nests=True),
     Case(nested_after_commit, AUTO, "", VALUES, 6),
@@ -312,6 +328,7 @@ RAISES = [
     Case(sliced, MANUAL, "", "abcd" * 10, 0, raises=True),
     Case(zipped_with_itself, AUTO, "", "", 0, raises=True),
     Case(nested_slice, AUTO, "", "", 0, raises=True),
+    Case(nested_without_commit, MANUAL, "", "abcd" * 10, 0, raises=True, nests=True),
     Case(nested_next, AUTO, "", "", 0, raises=True),
     Case(nested_for, AUTO, "", "a", 0, raises=True),
     Case(partial(nested_for, body=committing), MANUAL, "", "ab", 0, raises=True, nests=True),
