@@ -4,22 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"path/filepath"
 	"time"
 
 	"ayder/aof/internal/disk"
 	"ayder/aof/internal/format"
 	"ayder/internal/slow"
 )
-
-// CompressMarker is an empty file. It says that the directory was made by a version that can read cold segments, and
-// that nobody has asked for the way back. The log itself does not look at it.
-const CompressMarker = "compress.on"
-
-// MarkForCompression creates CompressMarker.
-func MarkForCompression(fsys FS, dir string) error {
-	return errors.Join(WriteSynced(fsys, filepath.Join(dir, CompressMarker), nil), fsys.SyncDir(dir))
-}
 
 // compressSome compresses some of the segments that the plan names, and begins no further one after a time. It gives
 // way to an erasure, which waits for the lock.

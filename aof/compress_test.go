@@ -126,33 +126,10 @@ func TestCompressionShowsOnlyOnTheDisk(t *testing.T) {
 	r.reopenAndExpect(r.everything())
 
 	r.mustClose()
-	n, err := repair.Decompress(r.fs, rigDir)
-	mustEqual(t, fmt.Sprint(n, err), "3 <nil>")
 	for _, path := range before.Paths() {
-		was, _ := before.Get(path)
-		if is, _ := r.fs.Get(path); !bytes.Equal(is, was) {
+		if was, _ := before.Get(path); strings.HasSuffix(path, ".aof") && !bytes.Equal(original(t, r.fs, path), was) {
 			t.Error(path, "is not as it was")
 		}
-	}
-}
-
-func TestDecompressSurvivesAPowerCut(t *testing.T) {
-	t.Parallel()
-	r := eventLog(t, 1)
-	r.compress()
-	r.mustClose()
-	cold := r.fs
-	for steps, done := 1, false; !done; steps++ {
-		r.fs = cold.Clone()
-		_, err := repair.Decompress(&stepFS{MemFS: r.fs, left: steps}, rigDir)
-		r.o.FS, done = r.fs, err == nil
-		r.fs.Crash()
-		r.mustOpen()
-		r.reopenAndExpect(r.everything())
-		if done {
-			mustEqual(t, r.coldBytes(), 0)
-		}
-		r.mustClose()
 	}
 }
 
@@ -251,11 +228,7 @@ func TestErasingAndReclaimingColdSegments(t *testing.T) {
 	erasure := aof.Erasure{Live: dead.live(), Obsolete: func(*record.Section) bool { return false }}
 	erased, left, err := r.log.Erase(erasure, r.log.Verifiable()[2])
 	mustEqual(t, fmt.Sprint(erased, left, err), "1 [] <nil>")
-	plain := r.fs.Clone()
-	plain.Kill()
-	n, err := repair.Decompress(plain, rigDir)
-	mustEqual(t, fmt.Sprint(n, err), "3 <nil>")
-	b, _ := plain.Get(r.segment(1))
+	b := original(t, r.fs, r.segment(1))
 	mustEqual(t, []bool{bytes.Contains(b, []byte("{2 7} 2 ")), bytes.Contains(b, []byte("{2 7} 3 "))}, "[false true]")
 
 	dead[two] = r.next[two] - 1
@@ -381,8 +354,6 @@ func TestRepairOfAColdSegment(t *testing.T) {
 				if report, err := repair.Check(r.fs, rigDir, nil); err != nil || report.OK() {
 					t.Fatal(report, err)
 				}
-				_, err := repair.Decompress(r.fs, rigDir)
-				mustBe(t, err, aof.ErrDamaged)
 				s, err := repair.NewSalvage(o)
 				testkit.Must(t, err)
 				if (backup && !s.Exact()) || (lost == 1 && s.Exact()) {

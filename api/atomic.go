@@ -16,7 +16,7 @@ import (
 func (l *loop) readAtomic(x *exchange) (_ reply, err error) {
 	last := l.server.options.CommitIsLast
 	// The libraries opt out, because they cannot know the setting.
-	if bool(last) && !l.server.options.AtomicCommitIsLast && x.optsOutOfCompat() {
+	if bool(last) && x.optsOutOfCompat() {
 		last = false
 	}
 	switch {

@@ -30,10 +30,3 @@ func TestARepeatedAtomicCommitIsAProblem(t *testing.T) {
 		repeat(2, false) // the end, where there is no message to repeat
 	}
 }
-
-func TestAtomicCommitIsLastIgnoresTheHeader(t *testing.T) {
-	f := newFixture(t, "auto", func(o *settings) { o.CommitIsLast, o.AtomicCommitIsLast = true, true })
-	f.sections(2)
-	f.answersWith(invoice(0), 200, "", "Ayder-Compat", "off")
-	f.answersWith("GET /broker/consume/t/g/0", 200, `"count":1,"next_offset":2,"committed_offset":0`)
-}

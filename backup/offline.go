@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"path/filepath"
 	"slices"
 
 	"ayder/aof"
@@ -99,18 +98,6 @@ func (o *Offline) openDamaged(damage error) (err error) {
 	}
 	o.salvage, o.found = s, Findings{[]string{damage.Error()}, t.lost}
 	return nil
-}
-
-// Decompress is repair.Decompress for the directory of a stopped server, which keeps its owner.
-func Decompress(fsys aof.FS, dir string) (segments int, err error) {
-	if err := MustHoldLog(fsys, dir); err != nil {
-		return 0, err
-	}
-	segments, err = repair.Decompress(fsys, dir)
-	if incoming := filepath.Join(dir, raftlog.InstallDir); err == nil && MustHoldLog(fsys, incoming) == nil {
-		err = fmt.Errorf("%s may hold compressed files: let the node catch up, and decompress again", incoming)
-	}
-	return segments, errors.Join(err, restoreOwner(fsys, dir))
 }
 
 // Close closes the log.

@@ -11,6 +11,6 @@ import (
 func restoreOwner(fsys aof.FS, dir string) error {
 	return aof.GiveToOwner(fsys, dir, func(name string) bool {
 		return aof.Owns(name) ||
-			slices.Contains([]string{"LOCK", "quarantine", aof.CompressMarker, OriginName, restoredToName}, name)
+			slices.Contains([]string{"LOCK", "quarantine", OriginName, restoredToName}, name)
 	})
 }

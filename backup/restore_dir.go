@@ -84,7 +84,7 @@ func restoreInto(fsys aof.FS, dir string, w *plan, t Target, write func(*destina
 		err = write(d)
 	}
 	if err == nil {
-		err = errors.Join(removeIf(fsys, dir, isFetched), aof.MarkForCompression(fsys, dir))
+		err = removeIf(fsys, dir, isFetched)
 	}
 	if err := errors.Join(err, restoreOwner(fsys, dir)); err != nil {
 		return fmt.Errorf("restore into %s: %w", dir, err)

@@ -221,7 +221,7 @@ func (s *Server) apiOptions(e *metrics.Exposition) api.Options {
 			CommitIsLast: c.CommitIs == "last", DevMode: c.DevMode(), Push: s.secrets.push, Links: s.secrets.links,
 			Tiers: s.store.tiers, TierReads: s.store.remote.Stats,
 			Router: s.secrets.router, Erase: s.store.erase, Edges: s.secrets.edges,
-			Problems: s.problems, Host: s.checkHost, Peers: s.newPeers(), AtomicCommitIsLast: c.AtomicCommitIsLast,
+			Problems: s.problems, Host: s.checkHost, Peers: s.newPeers(),
 			CheckDirectory: s.store.log.CheckDirectory,
 		},
 		HTTP: httpparse.Limits{

@@ -47,8 +47,6 @@ type store struct {
 	archive  *archive.Writer // nil without a continuous backup
 	stopping atomic.Bool     // the node ends by Stop, not by a fault
 
-	compressAfter time.Duration // 0: never; constant after the start
-
 	lifetime context.Context // ends when no loop will answer any more
 	end      context.CancelFunc
 	tasks    sync.WaitGroup
@@ -151,10 +149,16 @@ func (st *store) finishOpening() error {
 			st.installed = 0 // the state is not that of this index, and has messages that the leader has yet to send
 		}
 	}
-	if err := st.chooseCompression(); err != nil {
-		return err
-	}
 	return st.checkMissing()
+}
+
+// coldBefore implements aof.Options.ColdBefore.
+func (st *store) coldBefore() uint64 {
+	after := st.o.Config.CompressAfter
+	if after == 0 {
+		return 0
+	}
+	return uint64(max(st.o.Clock.Now().Add(-after).UnixMilli(), 0))
 }
 
 // checkReach refuses files that rely on frames after the log's end, unless other nodes have those. New writes would
@@ -182,7 +186,7 @@ func (st *store) maintenanceOptions() maintenance.Options {
 	o := maintenance.Options{
 		Log: st.log, Engine: st.engine, Node: st, Tiers: st.tiers,
 		FS: st.o.FS, Dir: c.DataDir, ReplaceFile: st.replaceFile,
-		SegmentBytes: c.SegmentBytes, Memory: c.Budget(), CompressAfter: st.compressAfter,
+		SegmentBytes: c.SegmentBytes, Memory: c.Budget(), CompressAfter: c.CompressAfter,
 		Clock: st.o.Clock, Logger: st.o.Logger,
 	}
 	if st.cluster != nil {

@@ -130,8 +130,8 @@ func TestOvertakenCheckpointsChangeNothing(t *testing.T) {
 // A store that is closed does not wait until all space is given back.
 func TestStoreClosesWhileSpaceIsGivenBack(t *testing.T) {
 	st := mustOpen(t, storeOptions(t))
-	st.compressAfter = 0 // which would need a clock, and only a server has one
-	st.tasks.Go(func() { // as if there were always more
+	st.o.Config.CompressAfter = 0 // which would need a clock, and only a server has one
+	st.tasks.Go(func() {          // as if there were always more
 		for err := error(nil); !errors.Is(err, aof.ErrClosed); {
 			_, err = st.log.Reclaim(aof.Floors(func(record.Stream) uint64 { return 0 }), aof.ReclaimOptions{})
 		}

@@ -1,14 +1,8 @@
 package repair
 
 import (
-	"bytes"
 	"errors"
-	"fmt"
-	"io"
-	"io/fs"
 	"math"
-	"path/filepath"
-	"slices"
 
 	"ayder/aof"
 	"ayder/aof/internal/cold"
@@ -16,61 +10,6 @@ import (
 	"ayder/aof/internal/format"
 	"ayder/internal/record"
 )
-
-// Decompress replaces every cold segment in dir with the original, so that earlier versions can open the log, and
-// removes aof.CompressMarker. It returns how many there were. It may be interrupted anywhere, and run again.
-func Decompress(fsys aof.FS, dir string) (segments int, err error) {
-	lock, err := fsys.Lock(dir)
-	if err != nil {
-		return 0, err
-	}
-	defer lock.Close()
-	v, err := format.ReadInventory(fsys, dir, func(err error) error { return err })
-	if err != nil {
-		return 0, err
-	}
-	all := slices.DeleteFunc(slices.Concat(v.Segments, v.Superseded), func(s *format.Segment) bool { return !s.Cold() })
-	var grown, needed int64
-	for _, s := range all {
-		needed, grown = max(needed, grown+s.Size), grown+s.Size-s.Stored
-	}
-	if free, size := fsys.Space(dir); size > 0 && free < uint64(needed) {
-		return 0, fmt.Errorf("%s: decompressing needs %d more bytes of disk, and %d are free", dir, needed, free)
-	}
-	if err := fsys.Remove(filepath.Join(dir, aof.CompressMarker)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return 0, err
-	}
-	for i, s := range all {
-		err := replaceFile(fsys, s.Path(), func(in aof.File, to string) error { return expand(fsys, s, in, to) })
-		if err != nil {
-			return i, err
-		}
-	}
-	return len(all), fsys.SyncDir(dir)
-}
-
-// expand writes the original of a cold file, and gives the segment the sidecar that goes with that.
-func expand(fsys aof.FS, s *format.Segment, in aof.File, to string) error {
-	if err := s.VerifyStored(in, s.Path()); err != nil {
-		return err
-	}
-	out, err := fsys.Open(to, aof.Create)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(io.NewOffsetWriter(out, 0), io.MultiReader(bytes.NewReader(s.Block()),
-		io.NewSectionReader(cold.Strict(in, s.Size), aof.BlockBytes, s.Size-aof.BlockBytes)))
-	if err = errors.Join(cold.InFile(s.Path(), err), out.Sync(), out.Close()); err != nil {
-		return err
-	}
-	index := format.NewIndexBuilder(s)
-	index.Stored = 0
-	if _, err := s.Scan(s.Walk(in), index.Add); err != nil {
-		return err
-	}
-	sidecar := format.SidecarPath(filepath.Dir(to), s.First)
-	return disk.WriteAtomically(fsys, sidecar, format.EncodeSidecar(index.Segment).Data)
-}
 
 // Compress makes a segment cold that Segment has copied, with the indexes from first to last.
 func (c *Copier) Compress(first, last uint64) error {

@@ -53,8 +53,6 @@ type Options struct {
 	CommitIsLast wire.CommitIsLast
 	DevMode      bool // the token is "dev", and the console may know it
 
-	AtomicCommitIsLast bool // CommitIsLast also holds for atomic requests with Ayder-Compat: off
-
 	CheckDirectory func() // stops the log if its directory has gone; may block briefly, and may be nil
 }
 

@@ -19,7 +19,7 @@ const (
 	repeatPartitionsMax = 256             // that are remembered
 
 	repeatAdvice = "with Ayder-Compat: off, an atomic commit names the next offset to read, " +
-		"so commit the processed offset plus 1, or leave the header out; see also --atomic-commit-is-last"
+		"so commit the processed offset plus 1, or leave the header out"
 )
 
 // RepeatedCommits finds programs that process one message for ever. Under --commit-is last, an atomic commit with

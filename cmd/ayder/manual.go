@@ -56,7 +56,6 @@ Data:
   repair      repair a damaged log
   erase       remove deleted data from a server's files
   dump        print a log's frames
-  decompress  undo compression, for an earlier version
 
 Other:
   client      list the client commands with their arguments

@@ -42,7 +42,7 @@ func newTool(name, args, help string) *dirTool {
 
 // tools are all of them.
 func tools() []*dirTool {
-	return []*dirTool{checkTool(), dumpTool(), restoreTool(), repairTool(), decompressTool(), certsTool()}
+	return []*dirTool{checkTool(), dumpTool(), restoreTool(), repairTool(), certsTool()}
 }
 
 // describeTools lists them for the manual and for shells.
@@ -176,22 +176,6 @@ func dumpTool() *dirTool {
 			return 0, err
 		}
 		return 0, repair.Dump(os.Stdout, aof.OS(), dir)
-	}
-	return t
-}
-
-func decompressTool() *dirTool {
-	t := newTool("decompress", "DIR", "Decompress a stopped server's segments, so that earlier versions can open them")
-	t.run = func(args []string) (int, error) {
-		dir, err := oneDir("decompress", args)
-		if err != nil {
-			return 0, err
-		}
-		n, err := backup.Decompress(aof.OS(), dir)
-		if err == nil {
-			_, err = fmt.Printf("segments decompressed: %d; compression is now off unless --compress-after is set\n", n)
-		}
-		return 0, err
 	}
 	return t
 }

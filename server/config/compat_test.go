@@ -31,16 +31,6 @@ func TestCompatChangesTheDefaultOfCommits(t *testing.T) {
 	}
 }
 
-func TestAtomicCommitIsLastIsNeverSilent(t *testing.T) {
-	c, err := resolve([]string{"--atomic-commit-is-last"}, "AYDER_COMPAT=c")
-	if err != nil || !c.AtomicCommitIsLast || !strings.Contains(strings.Join(c.Warnings(), ""), "skips a message") {
-		t.Errorf("%q, %v", c.Warnings(), err)
-	}
-	if _, err := resolve([]string{"--atomic-commit-is-last"}); err == nil {
-		t.Error("it is accepted where it has no effect")
-	}
-}
-
 func TestEnvironmentFileFromWindows(t *testing.T) {
 	c, err := resolve(nil, "\uFEFFRF_BEARER_TOKENS=secret\r", "AYDER_LOOPS=\uFEFF3\r\n",
 		"AYDER_DATA_DIR=\r", "AYDER_PORT=\r")

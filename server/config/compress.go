@@ -6,12 +6,8 @@ import (
 	"time"
 )
 
-const (
-	// CompressAuto is the value of Config.CompressAfter that leaves the choice to the data directory.
-	CompressAuto time.Duration = -1
-	// CompressAfterNew is the age that CompressAuto stands for in a new directory.
-	CompressAfterNew = hour
-)
+// compressAfterAuto is the age that "auto" stands for.
+const compressAfterAuto = hour
 
 // compressValue takes an age, "off" or "auto". It refuses 0, which could mean either never or at once.
 type compressValue struct{ to *time.Duration }
@@ -21,7 +17,7 @@ func (v compressValue) kind() string { return "ms|off|auto" }
 func (v compressValue) set(text string) error {
 	switch {
 	case strings.EqualFold(text, "auto"):
-		*v.to = CompressAuto
+		*v.to = compressAfterAuto
 	case strings.EqualFold(text, "off"):
 		*v.to = 0
 	case duration(v.to, millisecond, 3650*24*hour).set(text) != nil:

@@ -57,15 +57,13 @@ type Config struct {
 	IdempotencyWindow time.Duration // how long an idempotency key is remembered
 	IdempotencyKeys   int           // how many are remembered per partition
 	IdempotencyBytes  int64         // memory of all of them together
-	CompressBatches   string        // see broker.CompressAuto
-	CompressAfter     time.Duration // the age from which segments are compressed; 0: never; or CompressAuto
+	CompressBatches   string        // "off", or else they are
+	CompressAfter     time.Duration // the age from which segments are compressed; 0: never
 	GroupRetention    time.Duration // how long an unused group keeps its offsets; 0: forever
 	CommitIs          string        // "next" or "last": what a client's commit offset means
 	Compat            string        // "off", or "c": answer as the C program does
 
 	KafkaCompressedFetch bool
-
-	AtomicCommitIsLast bool // "last" also holds for atomic requests with Ayder-Compat: off
 
 	// Cluster, as given. HA is what they mean together.
 

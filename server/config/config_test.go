@@ -46,7 +46,7 @@ func TestDefaults(t *testing.T) {
 		CommitTimeout: 5 * time.Second, AutoCreate: true, PartitionsDefault: 8, IdempotencyWindow: time.Hour,
 		KafkaJoinDelay:   3 * time.Second,
 		KafkaSession:     45 * time.Second,
-		CompressAfter:    CompressAuto,
+		CompressAfter:    hour,
 		CompressBatches:  "auto",
 		Backup:           Backup{Every: 10 * time.Second, Keep: 720 * time.Hour, Reread: 720 * time.Hour},
 		Tier:             Tier{KeepDeleted: 720 * time.Hour},

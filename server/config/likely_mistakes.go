@@ -30,7 +30,7 @@ func (c *Config) warnOfValue(s *setting, source, text string) {
 func (c *Config) warnOfTime(s *setting, source, text string) {
 	usual, ok := units.ParseDurationOrMs(s.initial)
 	if !ok {
-		usual = CompressAfterNew
+		usual = compressAfterAuto
 	}
 	least := usual / secondsRatio
 	if strings.HasSuffix(source, "_MS") || strings.HasSuffix(source, "-ms") {

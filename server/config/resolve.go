@@ -80,22 +80,7 @@ func (c *Config) ResolveWith(files textfile.Files) error {
 		c.checkTier(),
 		c.checkGroupRetention(),
 		c.checkRoutes(),
-		c.checkAtomicCommits(),
 	)
-}
-
-// checkAtomicCommits warns at every start, because the server cannot tell a library's request from that of a program
-// which needs the setting.
-func (c *Config) checkAtomicCommits() error {
-	if !c.AtomicCommitIsLast {
-		return nil
-	}
-	if c.CommitIs != "last" {
-		return errors.New("atomic-commit-is-last needs commit-is last")
-	}
-	c.note("atomic-commit-is-last is on: each atomic commit of the Go, Python and TypeScript libraries " +
-		"skips a message, because they name the next offset")
-	return nil
 }
 
 // checkRoutes catches a node that is meant to be part of several clusters, and would serve every name itself.

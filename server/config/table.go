@@ -196,11 +196,11 @@ func storage(c *Config) []setting {
 		{
 			"compress-after", "AYDER_COMPRESS_AFTER_MS", "auto",
 			compressValue{&c.CompressAfter},
-			"age from which segments are compressed; auto: 1h, but off in a directory from before 0.3.0",
+			"age from which segments are compressed; auto: 1h",
 		},
 		{
 			"compress-batches", "AYDER_COMPRESS_BATCHES", "auto", choice(&c.CompressBatches, "auto", "on", "off"),
-			"store large batches compressed; auto: on, but off in a log from before 0.7.0",
+			"store large batches compressed; auto: on",
 		},
 		{
 			"tail-bytes", "AYDER_TAIL_BYTES", units.FormatSize(aof.TailBytesDefault), size(&c.TailBytes, mib, 1024*gib),
@@ -262,10 +262,6 @@ func topics(c *Config) []setting {
 		{
 			"commit-is", "AYDER_COMMIT_IS", "next", choice(&c.CommitIs, "next", "last"),
 			"whether a committed offset is the next to read or the last processed",
-		},
-		{
-			"atomic-commit-is-last", "AYDER_ATOMIC_COMMIT_IS_LAST", "false", boolean(&c.AtomicCommitIsLast),
-			"atomic commits ignore Ayder-Compat: off; those of the libraries then skip a message",
 		},
 		{
 			"compat", "AYDER_COMPAT", "off", choice(&c.Compat, "off", "c"),

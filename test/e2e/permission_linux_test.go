@@ -37,7 +37,7 @@ func TestADirectoryOfAnotherUserGetsAnErrorWithItsFix(t *testing.T) {
 	s := proc.Run(t, proc.Options{Dir: filepath.Join(t.TempDir(), "data")})
 	s.Connect(t).MustProduce(t, "t", 0, []byte("v"))
 	asRoot(`chmod 755 .; cp "$1" ayder; mkdir data backup restored certs
-		./ayder backup good --server ` + s.Addr + `; for d in stopped1 stopped2; do ./ayder restore good $d; done`)
+		./ayder backup good --server ` + s.Addr + `; ./ayder restore good stopped1`)
 	asUser := func(command string) (string, error) {
 		cmd := exec.CommandContext(t.Context(), "./ayder", strings.Fields(command)...)
 		cmd.Dir, cmd.SysProcAttr = home, &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 1000, Gid: 1000}}
@@ -49,7 +49,7 @@ func TestADirectoryOfAnotherUserGetsAnErrorWithItsFix(t *testing.T) {
 		"backup backup --server " + s.Addr, "backup new/backup --server " + s.Addr,
 		"restore good restored", "restore good new/restored",
 		"certs --dir certs n1", "certs --dir new/certs n1",
-		"repair stopped1 --cut --yes", "decompress stopped2",
+		"repair stopped1 --cut --yes",
 	} {
 		out, err := asUser(command)
 		for range 2 { // for the directory, and for the files in it

@@ -2,7 +2,6 @@ package integration
 
 import (
 	"crypto/rand"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -25,21 +24,17 @@ func TestWhenSegmentsAreCompressed(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		setting, retention string
-		upgraded, cold     bool
+		cold               bool
 		writes             bool // its producer goes on
 	}{
-		"a new directory":  {setting: "auto", cold: true},
-		"an old directory": {setting: "auto", upgraded: true},
-		"turned on":        {setting: "1h", upgraded: true, cold: true},
+		"by default":       {setting: "auto", cold: true},
+		"turned on":        {setting: "1h", cold: true},
 		"turned off":       {setting: "off"},
 		"about to expire":  {setting: "auto", retention: `"ttl_ms":6000000`},
 		"about to go over": {setting: "auto", retention: `"max_bytes":9900000`, writes: true},
 		"kept for long":    {setting: "auto", retention: `"ttl_ms":60000000,"max_bytes":99000000`, cold: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if name != "an old directory" {
-				testkit.Slow(t)
-			}
 			s := startSingle(t, servertest.Options{Args: []string{"--compress-after", c.setting}})
 			const messages = 24
 			for i := range messages {
@@ -52,9 +47,6 @@ func TestWhenSegmentsAreCompressed(t *testing.T) {
 			s.start()
 			s.c.MustProduce(t, "t", 0, []byte("for a second checkpoint"))
 			testkit.Must(t, s.Stop())
-			if c.upgraded {
-				s.Disk().Delete(filepath.Join(servertest.Dir, aof.CompressMarker))
-			}
 			s.HoldBackground()
 			s.Start()
 			s.Pass(50 * time.Minute)
