@@ -284,16 +284,6 @@ func TestAtomicRepeatAfterADeletion(t *testing.T) {
 	})
 }
 
-func TestAtomicKeysWaitForAnUpgrade(t *testing.T) {
-	withAnyLoops(t, func(t *testing.T, f *fixture) {
-		body := opsOf(putOp(ns1, "v", ""), produceOp(1, ""))
-		f.expect(200, "POST", "/broker/atomic", body)
-		if m := f.expect(503, "POST", "/broker/atomic", withKey("k", body)); m["error"] != "not_upgraded" {
-			t.Error(m)
-		}
-	}, func(o *settings) { o.AllSupport = func(f raftlog.Feature) bool { return f < raftlog.FeatureAtomic } })
-}
-
 // atOnce sends atomic requests while commits are held, so that they meet in one batch or round.
 func (f *fixture) atOnce(bodies ...string) []map[string]any {
 	f.log.Set(func(l *brokertest.Log) { l.Hold = true })

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 
 	"ayder/broker"
@@ -22,12 +21,8 @@ func (f *fixture) conflicts(method, path, body, why string) {
 }
 
 func TestCompactionSettings(t *testing.T) {
-	var upgraded atomic.Bool
-	f := newFixture(t, "auto", func(o *settings) { o.AllSupport = knownOnce(&upgraded) })
+	f := newFixture(t, "auto")
 	f.create(2)
-	f.refused("POST", compactT, compactOn).want(t, "the gate", 503, "not_upgraded", "")
-	f.expect(503, "POST", "/broker/topics", `{"name":"c","compact":true}`)
-	upgraded.Store(true)
 	f.refused("POST", compactT, `{"min_lag_ms":1}`).want(t, "off", 400, "bad_compaction", "not compacted")
 	f.refused("POST", compactT, `{"compact":true,"dirty_ratio":2}`).want(t, "ratio", 400, "bad_compaction", "ratio")
 	f.refused("POST", "/broker/topics", `{"name":"r","compact":true,"mode":"rocket"}`).

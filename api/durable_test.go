@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -261,16 +260,6 @@ func TestStreamsAreListedAndDescribed(t *testing.T) {
 			t.Errorf("%v %s", paths, body)
 		}
 	})
-}
-
-func TestStreamsWaitForTheUpgradeOnce(t *testing.T) {
-	var upgraded atomic.Bool
-	f := newFixture(t, "auto", func(o *settings) { o.AllSupport = knownOnce(&upgraded) })
-	f.onStream(503, "PUT", chat, "")
-	upgraded.Store(true)
-	f.onStream(201, "PUT", chat, "")
-	upgraded.Store(false) // a node is down, and this one has just restarted
-	f.onStream(201, "PUT", chat+"2", "")
 }
 
 func TestPipelinedAppendsAreAnsweredInOrder(t *testing.T) {

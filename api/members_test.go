@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"ayder/internal/auth"
@@ -614,25 +613,5 @@ func TestMembersThatShareAnIDAreListedByTopic(t *testing.T) {
 	first := f.expect(200, "GET", "/broker/groups/g", "")["members"].([]any)[0]
 	if topics := first.(map[string]any)["topics"].([]any); topics[0] != "bank.a" {
 		t.Errorf("the first member reads %v", topics)
-	}
-}
-
-func TestMembersOutlastAnUpgrade(t *testing.T) {
-	var upgraded atomic.Bool
-	f := newFixture(t, "auto", func(o *settings) {
-		o.AllSupport = func(feature raftlog.Feature) bool { return feature < raftlog.FeatureGroups || upgraded.Load() }
-		o.Tokens.Swap(mustTokens(t, "dev:p@read/shop.:q@read/bank."))
-	})
-	f.joinWith("p", 200, "w", `"shop.a"`)
-	f.joinWith("q", 403, "w", `"bank.a"`) // an older leader could not tell the two apart
-	upgraded.Store(true)
-	f.joinWith("q", 200, "w", `"bank.a"`)
-	f.joinWith("p", 200, "w", `"shop.a"`)
-	upgraded.Store(false) // as while a new node has not said its version
-	if got := [3]int{f.beatWith("p", "w"), f.beatWith("q", "w"), f.beatWith("dev", "w")}; got != [3]int{200, 200, 200} {
-		t.Errorf("the heartbeats get %v", got)
-	}
-	if members := f.expect(200, "GET", "/broker/groups/g", "")["members"].([]any); len(members) != 2 {
-		t.Errorf("members: %v", members)
 	}
 }

@@ -19,8 +19,8 @@ import (
 // A restore gives indexes out again. So a client that keeps an id for long asks for its history too, with the header
 // Ayder-Batch-History. The responses to all others stay short.
 
-// unknownBatch stands for the index of a write whose response had none: the leader is of an older version, or has not
-// waited for the commit. The connection's reads go to the leader until one of them returns an index.
+// unknownBatch stands for the index of a write whose response had none: the leader has not waited for the commit.
+// The connection's reads go to the leader until one of them returns an index.
 const unknownBatch = math.MaxUint64
 
 // freshness is how much of the log a read must see. It is zero once this node has that.

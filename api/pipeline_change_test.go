@@ -3,10 +3,7 @@ package api
 import (
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"testing"
-
-	"ayder/raftlog"
 )
 
 const pipelinesPath = "/broker/pipelines"
@@ -134,38 +131,4 @@ func TestWhatAReplacementMayChange(t *testing.T) {
 	f.expect(201, "POST", pipelinesPath, pipelineOf("q", "a.*", "a.rows", withDead("a.bad")))
 	f.refused("PUT", pipelinesPath+"/q", pipelineOf("q", "a.*", "a.rows")).
 		want(t, "its own letters", 409, "pipeline_conflict", "pattern matches")
-}
-
-func TestNewPipelineOptionsWaitForAllNodes(t *testing.T) {
-	var upgraded atomic.Bool
-	f := newFixture(t, "auto", func(o *settings) {
-		o.AllSupport = func(f raftlog.Feature) bool { return f < raftlog.FeatureJournals || upgraded.Load() }
-	})
-	f.topicsOf(1, "in")
-	f.expect(201, "POST", pipelinesPath, pipelineOf("old", "in", "out"))
-	f.expect(200, "POST", pipelinesPath+"/old/resume", "")
-	gated := [][3]string{
-		{"POST", pipelinesPath + "/old/pause", ""},
-		{"PUT", pipelinesPath + "/old", pipelineOf("old", "in", "out", withDead("new"))},
-		{"POST", pipelinesPath, pipelineOf("dead", "in", "new", withDead("new.dead"))},
-		{"POST", pipelinesPath, pipelineOf("pattern", "i*", "new")},
-	}
-	const windowed = `"aggregate":{"measures":[{"op":"count"}]},"source":{"topic":"in"},"window":{"size_ms":1,`
-	for i, query := range []string{
-		`"source":{"topic":"in","start":"earliest"}`, `"source":{"topic":"in","from_ts_ms":null}`,
-		`"source":{"topic":"in","topic_field":"t"}`, windowed + `"idle_timeout_ms":1}`, windowed + `"max_ahead_ms":0}`,
-	} {
-		body := fmt.Sprintf(`{"name":"p%d","into":"new","query":{%s}}`, i, query)
-		gated = append(gated, [3]string{"POST", pipelinesPath, body})
-	}
-	for _, r := range gated {
-		f.refused(r[0], r[1], r[2]).want(t, r[1]+r[2], 503, "not_upgraded", "")
-	}
-	f.expect(404, "GET", "/broker/topics/new", "")
-	upgraded.Store(true)
-	for _, r := range gated {
-		if status, m := f.call(r[0], r[1], r[2]); status > 201 {
-			t.Error(r, m)
-		}
-	}
 }

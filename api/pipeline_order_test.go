@@ -10,11 +10,9 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"ayder/raftlog"
 	"ayder/test/testkit"
 )
 
@@ -194,12 +192,11 @@ func TestPipelinesOfLargeMessages(t *testing.T) {
 	f.wantRows("pairs", 12)
 }
 
-// A window has rows for several batches. They wait for old members, and come once.
+// A window has rows for several batches. They come once.
 func TestPipelineClosesAWindowInPieces(t *testing.T) {
 	testkit.Bulky(t)
 	const groups = 3000
-	var upgraded atomic.Bool
-	f := newFixture(t, "auto", func(o *settings) { o.HTTP.BodyMax, o.AllSupport = 64<<10, knownOnce(&upgraded) })
+	f := newFixture(t, "auto", func(o *settings) { o.HTTP.BodyMax = 64 << 10 })
 	f.topicsOf(1, "l")
 	for lines := range slices.Chunk(append(timed(0, groups, 1), `{"ts":1e6}`), 1000) {
 		f.produceTo("l", 0, lines...)
@@ -210,32 +207,8 @@ func TestPipelineClosesAWindowInPieces(t *testing.T) {
 	f.wantRows("copy", groups+1)
 	f.pipeline("p", fmt.Sprintf(`"query":{"source":{"topic":"l"},"window":{"size_ms":100000,"ts_field":"ts"},
 		"aggregate":{"group_by":["id",%q],"measures":[{"op":"count"}]}}`, long), "out")
-	waitFor(t, "it waits", func() bool {
-		return strings.Contains(fmt.Sprint(f.describePipeline("p")["reason"]), "upgraded")
-	})
-	upgraded.Store(true)
 	waitFor(t, "all rows", func() bool { return f.caughtUp("p")["rows"] == float64(groups) })
 	if rows, _, _ := f.stored("out", 0); len(rows) != groups || len(slices.Compact(rows)) != groups {
 		t.Errorf("%d rows, or some twice", len(rows))
 	}
-}
-
-func TestPipelineWithNewOptionsNeedsUpgradedMembers(t *testing.T) {
-	var upgraded atomic.Bool
-	f := newFixture(t, "auto", func(o *settings) { o.AllSupport = knownOnce(&upgraded) })
-	f.topicsOf(1, "l")
-	const text = `"query":{"source":{"topic":"l","decode":{"time_fields":["at"]}}}`
-	f.refused("POST", "/broker/pipelines", `{"name":"p","into":"out",`+text+`}`).
-		want(t, "beside an older member", 409, "node_conflict", "time_fields")
-	for _, decode := range []string{`{"type":"avro","encoding":"container"}`, `{"encoding":"confluent"}`} {
-		body := `{"name":"p","into":"out","query":{"source":{"topic":"l","decode":` + decode + `}}}`
-		f.refused("POST", "/broker/pipelines", body).want(t, decode, 409, "node_conflict", "encoding")
-	}
-	upgraded.Store(true)
-	f.pipeline("p", text, "out")
-}
-
-// knownOnce stands for a cluster whose members know every feature once it is upgraded, and none before.
-func knownOnce(upgraded *atomic.Bool) func(raftlog.Feature) bool {
-	return func(raftlog.Feature) bool { return upgraded.Load() }
 }

@@ -7,7 +7,6 @@ import (
 	"runtime"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -395,8 +394,7 @@ func TestPipelineRequestsThatAreRefused(t *testing.T) {
 func TestPipelinesThatFail(t *testing.T) {
 	testkit.Bulky(t)
 	testkit.Slow(t)
-	var upgraded atomic.Bool
-	f := newFixture(t, "auto", func(o *settings) { o.Loops, o.AllSupport = 2, knownOnce(&upgraded) })
+	f := newFixture(t, "auto", func(o *settings) { o.Loops = 2 })
 	for _, name := range []string{"in", "in2", "out", "out2", "big"} {
 		f.call("POST", "/broker/topics", fmt.Sprintf(`{"name":%q,"partitions":2}`, name))
 	}
@@ -414,11 +412,10 @@ func TestPipelinesThatFail(t *testing.T) {
 	}
 	f.produceTo("big", 0, lines...)
 	for name, reason := range map[string]string{
-		"output": "output topic was deleted", "input": "input topic was deleted", "large": "state too large",
+		"output": "output topic was deleted", "input": "input topic was deleted",
 	} {
 		var m map[string]any
 		waitFor(t, name+" fails", func() bool {
-			f.produceTo("big", 0, lines[0]) // more steps
 			m = f.describePipeline(name)
 			return m["state"] == "failed"
 		})
@@ -426,8 +423,7 @@ func TestPipelinesThatFail(t *testing.T) {
 			t.Errorf("%s: %v", name, m["reason"])
 		}
 	}
-	upgraded.Store(true)
-	waitFor(t, "the limit goes with the last old node", func() bool {
+	waitFor(t, "a large state is no reason to fail", func() bool {
 		m := f.describePipeline("large")
 		return m["state"] == "running" && m["lag"] == 0.0
 	})

@@ -200,15 +200,8 @@ func (l *loop) appenderIn(x *exchange, count, size int, in ...*engine.Partition)
 	if m := x.args.move; err == nil && m != nil {
 		err, size = l.broker.CheckMove(p, *m), size+m.Bytes()
 	}
-	null := x.args.null || x.lines.HasNull
-	if null {
-		size += broker.SequenceBytes
-	}
 	if err == nil {
 		to, err = l.broker.Appender(count, size, in...)
-	}
-	if err == nil && null {
-		err = to.AllowNull(p)
 	}
 	return to, err
 }
@@ -221,7 +214,7 @@ func (l *loop) mayAppend(x *exchange, p *engine.Partition) (err error) {
 	if err == nil && x.delayed() {
 		err = l.server.broker.CheckDelay(p)
 	}
-	keyed := x.args.has(pIdem) && !l.server.broker.KeepsSession(x.args.session) // sessions have their own limit
+	keyed := x.args.has(pIdem) && !x.args.session.Named // sessions have their own limit
 	if err == nil && x.stored == nil && (x.delayed() || keyed || x.dedupes()) {
 		err = l.server.broker.MayGrow()
 	}

@@ -17,8 +17,6 @@ var (
 	errAfterNeedsSession = wire.ErrBadParameter.With("after needs the header Ayder-Session and an idempotency_key")
 	errAfterKey          = wire.ErrBadParameter.With(
 		"after must be the idempotency key of a call in another session: SESSION.NUMBER")
-	errAfterNotUpgraded = problem.NotUpgraded.With("after needs sessions, and a cluster node runs an older version " +
-		"or has not responded since startup. Send the batch without after, once the one before it is stored")
 )
 
 // checkAfter refuses a malformed use of after. A call of the same session would make the server forget its predecessor,
@@ -58,9 +56,6 @@ func (x *exchange) followsOtherShard(t *engine.Topic, shard int) bool {
 
 // awaitPredecessor is findPredecessor that holds x if there is none yet. After an error x must not be used.
 func (l *loop) awaitPredecessor(x *exchange, t *engine.Topic) (inFlight *engine.Partition, _ error) {
-	if !l.server.broker.KeepsSession(x.args.session) {
-		return nil, errAfterNotUpgraded
-	}
 	inFlight, found := x.findPredecessor(t, l.index)
 	if !found {
 		return nil, l.holdSuccessor(x, t)

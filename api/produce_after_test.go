@@ -5,7 +5,6 @@ import (
 	"io"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -218,8 +217,7 @@ func TestHeldBatchesLeaveMemoryForTheirPredecessor(t *testing.T) {
 }
 
 func TestAfterIsRefusedWhereItCannotHold(t *testing.T) {
-	var upgraded atomic.Bool
-	f := newFixture(t, "auto", func(o *settings) { o.AllSupport = knownOnce(&upgraded) })
+	f := newFixture(t, "auto")
 	f.create(3)
 	for _, path := range []string{afterPath, routedPath} {
 		refused := func(status int, says, query string, header ...string) {
@@ -229,7 +227,6 @@ func TestAfterIsRefusedWhereItCannotHold(t *testing.T) {
 				t.Error(query, m)
 			}
 		}
-		refused(503, "not_upgraded", inTurn("", 1), sessionHeader, "first")
 		refused(400, "Ayder-Session", inTurn("", 1))
 		refused(400, "idempotency_key", "&after="+callKey(0), sessionHeader, "first")
 		for _, after := range []string{"", "order-17", callKey(0) + ".same-session"} {

@@ -119,22 +119,6 @@ func TestACallWithATimeoutIsOneFrame(t *testing.T) {
 	}
 }
 
-func TestCallsAreOrdinaryKeysUntilAllMembersKnowSessions(t *testing.T) {
-	var upgraded atomic.Bool
-	f := newFixture(t, "auto", func(o *settings) { o.AllSupport = knownOnce(&upgraded) })
-	f.create(3)
-	f.sessionCall(200, 0, "1", "first")
-	if st := f.broker.Engine().Sessions(); st.Count != 0 {
-		t.Errorf("%+v", st)
-	}
-	upgraded.Store(true)
-	f.sessionCall(200, 0, "2", "first")
-	m := f.sessionCall(200, 0, "1", "retry_ms=1")
-	if m["duplicate"] != true || f.broker.Engine().Sessions().Count != 1 {
-		t.Error(m)
-	}
-}
-
 func TestSessionsGoOnWhileMemoryIsFull(t *testing.T) {
 	var full atomic.Bool
 	f := newFixture(t, "auto", func(o *settings) { o.brokerOptions.MemoryFull = full.Load })

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"ayder/engine"
-	"ayder/raftlog"
 )
 
 const someJob = `{"partition":0,"offset":0}`
@@ -151,18 +150,6 @@ func TestOneDeadLetterIsRedriven(t *testing.T) {
 		}
 		f.verdict(200, "ack", one, "")
 	})
-}
-
-func TestQueueControlWaitsForEveryMember(t *testing.T) {
-	f := newFixture(t, "auto", func(o *settings) {
-		o.AllSupport = func(feature raftlog.Feature) bool { return feature < raftlog.FeatureControl }
-	})
-	f.queueFixture(1, "")
-	f.enqueue("", "v")
-	f.verdict(200, "release", f.takeOne(""), "")
-	for verb, body := range map[string]string{"pause": "", "purge": "", "cancel": someJob, "redrive": someJob} {
-		f.expect(503, "POST", queuePath+"/"+verb, body)
-	}
 }
 
 func TestListOfJobsDoesNotSearchABacklogWithoutDelays(t *testing.T) {

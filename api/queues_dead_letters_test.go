@@ -4,13 +4,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"ayder/api/wire"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/raftlog"
 	"ayder/test/testkit"
 )
 
@@ -231,26 +229,6 @@ func TestDefaultNameThatATenantIsCreatingIsLeftAlone(t *testing.T) {
 	f.rep.with(func() { f.rep.manual = false })
 	if name := f.deadTopicOf("t", "g"); name == "t.g.dead" {
 		t.Error("the letters go to the tenant's topic")
-	}
-}
-
-func TestGroupLeavesItsDeadLettersInAMixedCluster(t *testing.T) {
-	var unheard atomic.Bool // of some member, whose version is then unknown
-	f := tenantFixture(t, func(o *settings) {
-		o.AllSupport = func(feature raftlog.Feature) bool { return !unheard.Load() && feature < raftlog.FeatureLetters }
-	})
-	f.queueFixture(1, "")
-	f.bury("private", 1)
-	unheard.Store(true)
-	f.expect(503, "DELETE", queuePath, "")
-	f.wantClosed("t.g.dead")
-	f.expect(200, "POST", "/broker/topics/"+f.deadTopicOf("t.a", "g")+"/produce", "v")
-	f.expect(200, "DELETE", "/broker/topics/t.a", "") // no token gains by it
-
-	unheard.Store(false)
-	f.expect(200, "DELETE", queuePath, "")
-	if f.broker.Engine().Topic([]byte("t.g.dead")).NotesOwner("t") {
-		t.Error("an entry was written that some member cannot apply")
 	}
 }
 

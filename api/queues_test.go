@@ -6,12 +6,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"ayder/internal/record"
-	"ayder/raftlog"
 	"ayder/test/testkit"
 )
 
@@ -392,24 +390,6 @@ func TestTakeIsAnsweredOnlyWhenItsLeaseIsCommitted(t *testing.T) {
 			t.Error(committed, got)
 		}
 	}
-}
-
-func TestQueuesWaitForEveryMemberOnce(t *testing.T) {
-	var known atomic.Bool
-	f := newFixture(t, "auto", func(o *settings) {
-		o.AllSupport = func(feature raftlog.Feature) bool { return feature < raftlog.FeatureQueues || known.Load() }
-	})
-	f.create(1)
-	try := func(status int) {
-		f.expect(status, "POST", "/broker/queues/t/h/take", "")
-		f.expect(status, "POST", "/broker/topics/t/produce?delay_ms=1", "v")
-		f.expect(status, "POST", "/broker/topics/t/produce-ndjson?envelope=1", `{"value":1,"deliver_at_ms":1}`)
-	}
-	try(503)
-	known.Store(true)
-	f.takeNow("")
-	known.Store(false)
-	try(200)
 }
 
 func TestQueueRefusals(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 const (
 	relayCheckEvery = 250 * time.Millisecond // whether an answer is still worth waiting for
 	relayGrace      = time.Second            // for a node that does not lead any more to report a request's outcome
-	relayNoWaitMax  = 3 * time.Second        // for a long poll that was told not to wait, which older leaders ignore
+	relayNoWaitMax  = 3 * time.Second        // for a long poll that was told not to wait
 )
 
 // These two codes tell clients whether a request is safe to resend.

@@ -171,7 +171,7 @@ func (s splitter) storeInRound(t *engine.Topic, at *placement, concern broker.Co
 		l.counters.Duplicates.Add(uint64(at.known - known))
 	}
 	size := s.size(t.Partitions())
-	request, err := l.broker.Atomics().RouteAll(&x.Request, partitions, size, x.lines.HasNull, check, write)
+	request, err := l.broker.Atomics().RouteAll(&x.Request, partitions, size, check, write)
 	if err != nil {
 		return reply{}, err
 	}

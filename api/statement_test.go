@@ -4,11 +4,9 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"ayder/api/wire"
-	"ayder/raftlog"
 )
 
 func TestSQLShowsProgressLikeAQuery(t *testing.T) {
@@ -50,20 +48,6 @@ func TestATruncatedResultNeverLooksWhole(t *testing.T) {
 	if h := ask("&format=csv&partial=true", "*/*", 200, "n\r\n"); h.Get("Ayder-Truncated") != "time" {
 		t.Errorf("the header is %v", h)
 	}
-}
-
-func TestASQLPipelineWaitsForEveryNodesUpgrade(t *testing.T) {
-	var upgraded atomic.Bool
-	f := newFixture(t, "auto", func(o *settings) {
-		o.AllSupport = func(f raftlog.Feature) bool { return f < raftlog.FeatureJournals || upgraded.Load() }
-	})
-	f.createTopic("t", 1)
-	const create = "CREATE PIPELINE p INTO out AS SELECT * FROM t"
-	f.refused("POST", "/broker/sql", create).want(t, create, 503, "not_upgraded", "a pipeline with SQL")
-	f.expect(404, "GET", "/broker/topics/out", "")
-	f.expect(200, "POST", "/broker/sql", "SELECT * FROM t")
-	upgraded.Store(true)
-	f.expect(201, "POST", "/broker/sql", create)
 }
 
 // On the workers for short reads, one token's statements would hold up everybody's producers and consumers.

@@ -120,7 +120,7 @@ func TestCutGivesNoOffsetAgainThatAQueueHasSeen(t *testing.T) {
 		ref, _, _ := d.Next(0)
 		r, _ = d.Offer(ref, &record.Record{}, 0, 0, 1)
 		d.ApplyVerdict(r, engine.Verdict{Kind: engine.Reject}, 0)
-		d.BeginMove(dead, false)
+		d.BeginMove(dead)
 	})
 	l.produce(dead)
 	l.decide(q, func(d *engine.Dispatcher) { d.EndMove([]engine.Receipt{r}, 0, 1) })

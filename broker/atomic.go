@@ -8,7 +8,6 @@ import (
 	"ayder/engine"
 	"ayder/internal/auth"
 	"ayder/internal/record"
-	"ayder/raftlog"
 )
 
 // AtomicOpsMax limits the operations of an atomic request.
@@ -73,17 +72,14 @@ func (as *Atomics) Route(r *Request, a *Atomic) (needsRound bool, _ error) {
 	return false, l.Route(r, a.Ops[0].stream)
 }
 
-// RouteAll is Route for messages without conditions, in sealed partitions of several loops. They take up to size bytes,
-// and null says whether one has no value. On the loop of the i-th partition, check may refuse them all. If none has,
-// write appends those of that partition, and cannot fail.
+// RouteAll is Route for messages without conditions, in sealed partitions of several loops. They take up to size bytes.
+// On the loop of the i-th partition, check may refuse them all. If none has, write appends those of that partition, and
+// cannot fail.
 func (as *Atomics) RouteAll(
-	r *Request, partitions []*engine.Partition, size int, null bool,
+	r *Request, partitions []*engine.Partition, size int,
 	check func(i int, owner *Loop) error, write func(i int, to Appender),
 ) (*Atomic, error) {
 	l := as.loop
-	if null {
-		size += len(l.broker.owners) * SequenceBytes
-	}
 	if size > l.broker.options.FrameBytesMax-batchOverheadMax {
 		return nil, errBatchTooLarge
 	}
@@ -97,7 +93,6 @@ func (as *Atomics) RouteAll(
 		op.partition = p
 		op.stream = p.Stream()
 		op.shard = p.Shard()
-		op.Message.Null = null
 		op.admit = func(owner *Loop) error { return check(i, owner) }
 		op.write = func(to Appender) { write(i, to) }
 		a.concerns(op.shard)
@@ -293,12 +288,8 @@ func (a *Atomic) checkKey(l *Loop, c *pendingBatch) error {
 		return nil
 	case pending != nil:
 		return &Wait{batch: pending}
-	case !keys.InUse():
-		if err := l.broker.options.require(raftlog.FeatureAtomic); err != nil {
-			return err
-		}
 	}
-	if err := a.checkCall(l); err != nil || l.broker.KeepsSession(a.Session) { // sessions have their own limit
+	if err := a.checkCall(l); err != nil || a.Session.Named { // sessions have their own limit
 		return err
 	}
 	return l.broker.MayGrow()
@@ -316,7 +307,7 @@ func (a *Atomic) encode(l *Loop, c *pendingBatch) {
 		}
 	}
 	if l.index == engine.CatalogueShard && a.Key != nil {
-		l.shard.RequestKeys().Add(c.batch, a.keys, a.Key, l.broker.KeepsSession(a.Session))
+		l.shard.RequestKeys().Add(c.batch, a.keys, a.Key, a.Session.Named)
 	}
 	a.Wrote = a.Wrote || c.batch.Size() > size
 }

@@ -8,7 +8,6 @@ import (
 	"ayder/engine"
 	"ayder/internal/auth"
 	"ayder/internal/record"
-	"ayder/raftlog"
 )
 
 // OpKind says what an operation of an atomic request does.
@@ -166,9 +165,6 @@ func (op *Op) batchBytes() (bytes int, refused aof.Shortage) {
 		if op.Move != nil {
 			bytes += op.Move.Bytes()
 		}
-		if m.Null {
-			bytes += SequenceBytes
-		}
 		return bytes, aof.NoData
 	case OpPut:
 		return engine.KVChangeBytes(op.Key.Full, op.Value), aof.NoData
@@ -273,9 +269,6 @@ func (op *Op) checkProduce(l *Loop) (err error) {
 	if err == nil && op.Move != nil {
 		err = l.CheckMove(p, *op.Move)
 	}
-	if err == nil && m.Null && !l.engine.ProducersInUse() {
-		err = l.broker.options.require(raftlog.FeatureKafka)
-	}
 	if err == nil && op.Expected != nil && *op.Expected != p.Assigned()+uint64(op.before) {
 		err = problem.UnexpectedOffset.WithOffsets(p.Floor(), p.Assigned())
 	}
@@ -343,9 +336,6 @@ func (op *Op) encode(l *Loop, c *pendingBatch) (err error) {
 
 func (op *Op) encodeProduce(to Appender) error {
 	p := op.partition
-	if op.Message.Null && !to.loop.engine.ProducersInUse() {
-		p.MarkProducers(to.Batch())
-	}
 	if op.Kind == opMessages {
 		op.write(to)
 		return nil

@@ -82,6 +82,7 @@ func New(o Options) *Broker {
 	shards := o.Engine.Config().Shards
 	b := &Broker{options: o, loops: make([]*Loop, max(o.Loops, shards)), started: make(chan struct{})}
 	b.owners = b.loops[:shards]
+	b.options.Version = cmp.Or(o.Version, raftlog.NewestVersion)
 	b.startedEmpty = b.Applied() == 0
 	b.lacksLog.Store(o.Cluster != nil)
 	b.lifetime, b.end = context.WithCancel(context.Background())
@@ -99,10 +100,8 @@ func New(o Options) *Broker {
 	b.env = eval.Env{
 		Engine: o.Engine, Logger: o.Logger, StepBytesMax: o.FrameBytesMax - 2*batchOverheadMax,
 		Now: b.clock.now, Stamp: b.clock.stamp, VisibleBeforeMs: b.visibleBeforeMs, Produced: b.producedMessages,
-		Journals: func() bool { return b.options.allSupport(raftlog.FeatureJournals) },
-		Memory:   o.Memory, StateMemory: eval.NewStateMemory(o.PipelineBytes), KeepCompressed: KeepCompressed,
+		Memory: o.Memory, StateMemory: eval.NewStateMemory(o.PipelineBytes), KeepCompressed: KeepCompressed,
 	}
-	o.Engine.SpreadTopicsIf(func() bool { return b.options.allSupport(raftlog.FeatureJournals) })
 	b.rocketBytesMax = o.Engine.Config().RocketBytesMax + int64(o.Memory.Share(rocketOverdraftBytes))
 	n := cmp.Or(o.QueryWorkers, QueryWorkersFor(runtime.GOMAXPROCS(0)))
 	readers, queries := max(readersMin, n), n*queriesPerWorker
@@ -259,9 +258,6 @@ func (b *Broker) Capture(done func([]*engine.Capture)) {
 	begin := func(l *Loop) *engine.Capture {
 		l.batches.log.Deliver() // applies what is durable
 		c := l.shard.BeginCapture()
-		if !b.options.allSupport(raftlog.FeatureWriters) {
-			c.OmitLosses()
-		}
 		complete[l.index] = c.Collect(captureSteps)
 		return c
 	}

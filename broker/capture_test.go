@@ -35,7 +35,7 @@ func framesOfADeletedPipeline(t *testing.T) (all []raftlog.Committed) {
 	})
 	for number := range uint64(2) {
 		commit(1, func(s *engine.Shard, b *record.Batch) error {
-			step := engine.PipelineStep{Pipeline: 1, Number: number, Journaled: true}
+			step := engine.PipelineStep{Pipeline: 1, Number: number}
 			return s.Steps().Add(b, e.Partition(spec.Into), &step, nil)
 		})
 	}

@@ -7,7 +7,6 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/raftlog"
 )
 
 // SetCompaction changes a topic's compaction. change gets the present setting, or the defaults with On unset if there
@@ -52,5 +51,5 @@ func (c *Call) checkUnseenPipelines(t *engine.Topic) error {
 // mayCompact returns why compaction cannot be turned on for a topic, which need not exist yet. It runs on the
 // catalogue's loop. The engine refuses what conflicts, but knows the inputs only of pipelines that are committed.
 func (b *Broker) mayCompact(string) error {
-	return cmp.Or(b.options.require(raftlog.FeatureCompaction), b.owner(Catalogue).awaitPipelines())
+	return b.owner(Catalogue).awaitPipelines()
 }

@@ -4,14 +4,6 @@ import (
 	"ayder/aof"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/raftlog"
-)
-
-// The values of Options.CompressBatches. Any other stands for CompressOff.
-const (
-	CompressAuto = "auto" // on if no earlier release has written to the log, or if it has compressed batches already
-	CompressOn   = "on"
-	CompressOff  = "off"
 )
 
 // Compresses reports whether batches for t, which may be nil, are stored compressed. Any goroutine may ask.
@@ -19,27 +11,7 @@ const (
 // Those of a compacted topic are not. Compaction leaves single messages of a batch, which would take more space than
 // all of it did.
 func (b *Broker) Compresses(t *engine.Topic) bool {
-	o := &b.options
-	switch mode := o.CompressBatches; {
-	case mode != CompressAuto && mode != CompressOn, t == nil, t.Mode() == engine.Rocket, t.Compacted():
-		return false
-	case o.Engine.CompressedInUse(): // which proves that every member can read them, even a silent one
-		return true
-	default:
-		return (mode == CompressOn || b.loggedEpochs().compressByDefault()) && o.allSupport(raftlog.FeatureCompressed)
-	}
-}
-
-func (list *epochList) compressByDefault() bool {
-	return len(list.all) > 0 && list.all[len(list.all)-1].Compress
-}
-
-// epochCompresses returns LogEpoch.Compress for the epoch that is being logged.
-func (b *Broker) epochCompresses(e *ownEpoch) bool {
-	if older := b.options.AnyUnsupported; older != nil && older(raftlog.FeatureCompressed) {
-		return false
-	}
-	return e.Compress || b.loggedEpochs().compressByDefault()
+	return b.options.CompressBatches && t != nil && t.Mode() != engine.Rocket && !t.Compacted()
 }
 
 // Compressed returns an Appender whose AppendAll and AppendSequenced store c, and ask for no message. The caller has

@@ -8,7 +8,6 @@ import (
 	"ayder/aof"
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/raftlog"
 )
 
 // Redefine decides what becomes of a definition. old is nil if there is none. It returns the new one, of which Define
@@ -62,7 +61,7 @@ func (l *Loop) mayDefine(r *Request, d *engine.Definition) error {
 	if err := l.engine.Definitions().Admit(d, l.broker.options.RunnersFit, r.HasPrefix()); err != nil {
 		return problem.LimitReached.With("%v", err)
 	}
-	return l.broker.options.require(raftlog.FeatureRunners)
+	return nil
 }
 
 // MayAddRunner tells beforehand whether Define would refuse a new runner, so that nothing is made for it in vain.

@@ -7,7 +7,6 @@ import (
 	"ayder/broker/eval"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/raftlog"
 )
 
 const tombstonesPerCommit = 4096 // names of deleted keys at which a commit takes no further bucket
@@ -88,9 +87,6 @@ func (b *Broker) WriteNoop() (index uint64, err error) {
 
 // writeForgetKeys has add put a record.SectionForgetKeys into a batch, for which a full disk has space.
 func (l *Loop) writeForgetKeys(add func(*record.Batch)) (command, error) {
-	if err := l.broker.options.require(raftlog.FeatureErase); err != nil {
-		return command{}, err
-	}
 	c, err := l.batches.batchFor(aof.NoWrites, commandBytes)
 	if err != nil {
 		return command{}, err

@@ -12,7 +12,7 @@ import (
 )
 
 // GroupClaim is a group's use of some topics by one of Kafka's clients. It covers what the log does not know: a commit,
-// a member before its first generation, and all members while a cluster is half upgraded.
+// and a member before its first generation.
 //
 // A group's use of a topic belongs to Kafka's clients or to HTTP members, never to both. The catalogue's loop admits
 // both, so they cannot race.

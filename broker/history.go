@@ -8,7 +8,6 @@ import (
 	"strconv"
 
 	"ayder/engine"
-	"ayder/raftlog"
 )
 
 // History stands for the log up to an index, as a client has seen it. The client keeps it with a position, so that
@@ -38,19 +37,10 @@ func (b *Broker) HistoryAt(index uint64) History {
 
 // HistoryOfWrite is HistoryAt for an index that this node may have written without having applied it yet.
 func (b *Broker) HistoryOfWrite(index uint64) History {
-	if own := b.comingEpoch(); own != nil && index > own.AfterIndex {
+	if own := b.epoch.Load(); own != nil && index > own.AfterIndex {
 		return own.historyAt(index)
 	}
 	return b.HistoryAt(index)
-}
-
-// comingEpoch returns the present epoch if it is numbered in the log, or will be before its first write.
-func (b *Broker) comingEpoch() *LogEpoch {
-	own := b.epoch.Load()
-	if own == nil || (len(b.NumberedEpochs()) == 0 && !b.options.allSupport(raftlog.FeatureHistory)) {
-		return nil
-	}
-	return &own.LogEpoch
 }
 
 // givenEpochs leaves out the epochs that the log will soon forget. It may forget their branch with them, and a history

@@ -5,7 +5,6 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/raftlog"
 )
 
 // Coordinator runs Kafka's groups while this node leads. Its methods must not block.
@@ -27,18 +26,6 @@ func (l *Loop) coordinate(method func(Coordinator)) {
 	if co := l.broker.coordinator; co != nil && l.index == engine.CatalogueShard {
 		method(co)
 	}
-}
-
-// KeepsKafkaGroups reports whether Kafka's groups may be written to the log. Once one is there, that holds even while a
-// new leader has not heard from every node.
-func (b *Broker) KeepsKafkaGroups() bool {
-	return b.options.allSupport(raftlog.FeatureMembers)
-}
-
-// MemberLacksConsumers reports whether a node is known to be too old to coordinate Kafka's newer groups. Such a node
-// can apply their commands, so one that is merely silent is no reason to refuse them.
-func (b *Broker) MemberLacksConsumers() bool {
-	return b.options.AnyUnsupported != nil && b.options.AnyUnsupported(raftlog.FeatureConsumers)
 }
 
 // CountExpiredMembers adds Kafka members whose sessions have ended to the metric that has the HTTP members. That is

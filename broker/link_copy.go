@@ -78,11 +78,11 @@ func (c *Call) LastFrameMs(p *engine.Partition) (ms uint64, err error) {
 // Copy is messages for one partition, and the move that they stand for.
 type Copy struct {
 	Move
-	Note          Move // of a second writer, which moves along from wherever it is; optional
-	Into          *engine.Partition
-	Count, Bytes  int
-	Null, Delayed bool                     // some of the messages are
-	Next          func(int) *record.Record // is called Count times, on a loop
+	Note         Move // of a second writer, which moves along from wherever it is; optional
+	Into         *engine.Partition
+	Count, Bytes int
+	Delayed      bool                     // some of the messages are
+	Next         func(int) *record.Record // is called Count times, on a loop
 }
 
 // AppendCopies stores copies in t, with one commit for each loop. Their writers must differ. It fails if t has grown,
@@ -104,8 +104,7 @@ func (c *Call) AppendCopies(t *engine.Topic, copies []Copy) error {
 
 func (c *Call) appendCopies(l *Loop, t *engine.Topic, copies []Copy) (cmd command, err error) {
 	first := copies[0].Into
-	size := SequenceBytes
-	null := false
+	size := 0
 	if l.notifier.partitionsOf(first.Stream()) != t.Partitions() {
 		return cmd, problem.PositionMismatch.With("topic %q has just grown, or was deleted", t.Name())
 	}
@@ -119,13 +118,10 @@ func (c *Call) appendCopies(l *Loop, t *engine.Topic, copies []Copy) (cmd comman
 		if err != nil {
 			return cmd, err
 		}
-		size, null = size+o.Bytes+2*MoveBytes, null || o.Null
+		size += o.Bytes + 2*MoveBytes
 	}
 	open, err := l.batches.batchFor(aof.NoData, size)
 	to := Appender{loop: l, pending: open}
-	if err == nil && null {
-		err = to.AllowNull(first)
-	}
 	for _, o := range copies {
 		if err == nil && o.Count > 0 {
 			_, err = to.AppendAll(o.Into, o.Count, nil, engine.ProduceOptions{}, o.Next)

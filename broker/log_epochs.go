@@ -33,7 +33,7 @@ type LogEpoch struct {
 	ID      string `json:"id"`
 	AfterMs uint64 `json:"after_ms"` // its frames are later than this, and those of earlier epochs are not
 
-	// These are missing until every member knows a History. A leader of 0.4.0 drops them from the whole list.
+	// These are missing in the epochs of releases before 0.5.0.
 	AfterIndex uint64 `json:"after_index,omitempty"` // of the last frame before it
 	BeganMs    uint64 `json:"began_ms,omitempty"`    // in the log's time; orders it among the epochs of other logs
 	Number     int32  `json:"number,omitempty"`      // that order in the 31 bits of Kafka's leader epoch
@@ -44,9 +44,8 @@ type LogEpoch struct {
 
 	ReusedFromMs uint64 `json:"reused_from_ms,omitempty"` // only in a list's first, if a restore was before that
 
-	// Compress says that no release before 0.7.0 has written to the log, so nobody needs to go back to one. Each epoch
-	// takes it from the one before, and those releases drop it.
-	Compress bool `json:"compress,omitempty"`
+	// Version is the cluster's. A leader of 0.8.0 drops it, which rightly means that release's.
+	Version raftlog.Version `json:"version,omitempty"`
 }
 
 // Start is where the epoch before it has ended.
@@ -114,8 +113,8 @@ func (b *Broker) loggedEpochs() *epochList {
 	return list
 }
 
-// NumberedEpochs returns the logged epochs that have numbers, the oldest first. There are none until every member
-// knows a History. Any goroutine may ask, and none may change the list.
+// NumberedEpochs returns the logged epochs that have numbers, the oldest first. Any goroutine may ask, and
+// none may change the list.
 func (b *Broker) NumberedEpochs() []LogEpoch { return b.loggedEpochs().numbered }
 
 // epochsWithOwn is the numbered epochs, and the present one even if it is not logged yet.
@@ -184,8 +183,9 @@ func endsWith(epochs []LogEpoch, e *ownEpoch) bool {
 
 // ownEpoch is the epoch of this node's present term.
 type ownEpoch struct {
-	LogEpoch             // with the number and the branch that it has once every member knows of them
-	wanted   atomic.Bool // somebody waits for the catalogue's loop to log it
+	LogEpoch
+	wanted   atomic.Bool   // somebody waits for the catalogue's loop to log it
+	raisedTo atomic.Uint32 // see RaiseVersion
 }
 
 // beginEpoch is called before a term's first write, with the time of the last frame.
@@ -207,7 +207,6 @@ func (b *Broker) nextEpoch(afterMs, nowMs, wallMs uint64) LogEpoch {
 		BeganMs: max(nowMs, afterMs+1),
 	}
 	epoch.StreamsFrom = b.Engine().StreamsEnd()
-	epoch.Compress = b.Engine().Unused()
 	if end := b.options.RestoredTo; end != nil && (afterMs <= end.TimeMs || b.noEpochFollows(end)) {
 		epoch.AfterIndex, epoch.AfterMs = end.Index, min(afterMs, end.TimeMs)
 		epoch.RestoredMs = epoch.BeganMs
@@ -229,7 +228,7 @@ func (b *Broker) FoundingBatch() *record.Batch {
 	if !tiered || e.RestoredMs == 0 {
 		return nil
 	}
-	e.Compress = b.loggedEpochs().compressByDefault()
+	e.Version = b.ClusterVersion()
 	batch := record.NewBatch()
 	// Not the wall's time: no other node has checked this clock yet, and the log's time would never come back.
 	batch.TimeMs = max(lastMs, b.options.RestoredTo.TimeMs) + 1
@@ -251,25 +250,16 @@ func (b *Broker) noEpochFollows(restoredTo *Fork) bool {
 // wakeOwners has the loops try the writes again that have stalled for an epoch.
 func (b *Broker) wakeOwners() { postAll(b.owners, func(*Loop) {}) }
 
-// unloggedEntry returns what the log still has to say of e, if it can.
-func (b *Broker) unloggedEntry(e *ownEpoch) (_ LogEpoch, due bool) {
-	switch list := b.loggedEpochs(); {
-	case endsWith(list.numbered, e):
-		return LogEpoch{}, false
-	case len(list.numbered) > 0 || b.options.allSupport(raftlog.FeatureHistory):
-		return e.LogEpoch, true
-	default:
-		due = !endsWith(list.all, e) && b.options.allSupport(raftlog.FeatureRunners)
-		return LogEpoch{ID: e.ID, AfterMs: e.AfterMs}, due
-	}
+// isDue reports whether the log lacks e, or has it with a lower version.
+func (b *Broker) isDue(e *ownEpoch) bool {
+	epochs := b.NumberedEpochs()
+	return !endsWith(epochs, e) || uint32(epochs[len(epochs)-1].Version) < e.raisedTo.Load()
 }
 
 // EpochIsDue reports that this node leads in an epoch which it has yet to log.
-func (b *Broker) EpochIsDue() (due bool) {
-	if e := b.epoch.Load(); e != nil {
-		_, due = b.unloggedEntry(e)
-	}
-	return due
+func (b *Broker) EpochIsDue() bool {
+	e := b.epoch.Load()
+	return e != nil && !endsWith(b.NumberedEpochs(), e)
 }
 
 // mustAwaitEpoch reports that l must not open a batch until the epoch is logged. A frame before that entry would
@@ -280,7 +270,7 @@ func (l *Loop) mustAwaitEpoch() bool {
 	if e == nil {
 		return true // The term is about to begin, or to end.
 	}
-	if _, due := b.unloggedEntry(e); !due || len(b.owners) == 1 {
+	if len(b.owners) == 1 || endsWith(b.NumberedEpochs(), e) {
 		return false
 	}
 	if !e.wanted.Swap(true) {
@@ -295,7 +285,7 @@ func (l *Loop) logWantedEpoch() {
 	if l.index != engine.CatalogueShard || e == nil || !e.wanted.Load() {
 		return
 	}
-	if _, due := l.broker.unloggedEntry(e); !due {
+	if !l.broker.isDue(e) {
 		e.wanted.Store(false)
 		l.broker.wakeOwners()
 		return
@@ -313,16 +303,13 @@ func (l *Loop) logWantedEpoch() {
 // addEpoch begins an empty batch of the catalogue's loop with the epoch's entry, if that is due.
 func (l *Loop) addEpoch(to *record.Batch) {
 	b, e := l.broker, l.broker.epoch.Load()
-	if e == nil || l.shard.Catalogue().Defining() != nil {
+	if e == nil || l.shard.Catalogue().Defining() != nil || !b.isDue(e) {
 		return
 	}
-	entry, due := b.unloggedEntry(e)
-	if !due {
-		return
-	}
-	entry.Compress = b.epochCompresses(e)
+	entry := e.LogEpoch
+	entry.Version = b.versionToLog(e)
 	before := b.loggedEpochs().all
-	if endsWith(before, e) { // it was logged without a number
+	if endsWith(before, e) { // only its version rises
 		before = before[:len(before)-1]
 	}
 	b.clock.passBeyond(e.AfterMs)
@@ -344,7 +331,7 @@ func (c *Call) LogEpochs() []LogEpoch {
 	if e == nil {
 		return nil
 	}
-	if _, due := b.unloggedEntry(e); due {
+	if b.EpochIsDue() {
 		own, cancel := b.OwnCall() // the caller may be a reader
 		defer cancel()
 		_ = own.write(Catalogue, func(l *Loop) (command, error) { // The list shows whether it has worked.

@@ -9,7 +9,6 @@ import (
 	"ayder/aof"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/raftlog"
 )
 
 const (
@@ -153,16 +152,11 @@ func (l *Loop) addBacklog(dst []Position, first int, p *engine.Partition, group 
 // hasMoved reports that p's groups go on in another topic. Their offsets here stand still, so they show no loss.
 func (l *Loop) hasMoved(p *engine.Partition) bool { return l.marked(p, movedLine) != nil }
 
-// mayMarkStarts reports whether the log may take the writers of engine.Floors.MarkStarts.
-func (b *Broker) mayMarkStarts() bool {
-	return b.options.allSupport(raftlog.FeatureWriters) && b.MayGrow() == nil
-}
-
 // markEnds follows a Kafka group's first commit in a topic. Its clients decide where they begin in the other
 // partitions, and most begin at the end, so what is there now is neither a lag nor a loss.
 func (c *Call) markEnds(t *engine.Topic, group string) error {
 	return c.writeEach(slices.Values(PartitionsOf(t)), func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
-		if p.Rocket() || p.HasGroup([]byte(group)) || p.Next() == p.Floor() || !l.broker.mayMarkStarts() {
+		if p.Rocket() || p.HasGroup([]byte(group)) || p.Next() == p.Floor() || l.broker.MayGrow() != nil {
 			return nil, 0, nil
 		}
 		open, err := l.batches.batchFor(aof.NoCommits, commandBytes)

@@ -98,7 +98,9 @@ func (c *Call) Join(group string, m engine.Member) (a Assignment, err error) {
 		if key, m.ID, err = l.members.chooseMembership(&c.Request, group, id, m.Reads(), was); err != nil {
 			return command{}, err
 		}
-		m.Principal = c.principalFor(m.Pattern, was)
+		if m.Pattern != nil {
+			m.Principal = c.principal()
+		}
 		if !isChosen { // no two tenants can have this id, so its key needs no prefix
 			m.ID = id
 		}
@@ -142,11 +144,7 @@ func (ms *Members) chooseMembership(
 		return "", "", errClaimed
 	}
 	linked, pending := all.Reading(group, reads)
-	old, prefix := l.broker.requireGroups(), r.Tenant()
-	if old != nil { // a leader of an older version would not find the member by its key
-		prefix = ""
-	}
-	key, member = engine.KeyOf(group, prefix), engine.KeyOf(id, prefix)
+	key, member = engine.KeyOf(group, r.Tenant()), engine.KeyOf(id, r.Tenant())
 	if was.Member != nil {
 		member = was.Member.ID
 		if !slices.Contains(linked, was.Group) {
@@ -158,8 +156,6 @@ func (ms *Members) chooseMembership(
 	switch {
 	case pending != nil:
 		return "", "", waitFor(pending)
-	case old != nil && (len(linked) > 1 || !engine.ValidName(key) || !engine.ValidName(member)):
-		return "", "", old
 	case len(linked) > 1:
 		change, err := all.Merge(l.batches.opener(aof.NoCommits), linked[0], linked[1])
 		return "", "", cmp.Or(memberError(err), waitFor(change.Batch()))

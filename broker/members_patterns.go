@@ -8,25 +8,7 @@ import (
 	"ayder/aof"
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/raftlog"
 )
-
-// RequirePatterns refuses a member with a pattern while some node could not apply its join. An earlier join proves
-// that all can, so members come back even if the leader has not heard from a node that is down.
-func (b *Broker) RequirePatterns() error {
-	if b.Engine().PatternsInUse() {
-		return nil
-	}
-	return b.options.require(raftlog.FeaturePatterns)
-}
-
-// RequireExclusions refuses a member whose pattern has exclusions while some node could not apply its join.
-func (b *Broker) RequireExclusions(glob string) error {
-	if _, excludes := engine.CutExclusions(glob); !excludes {
-		return nil
-	}
-	return b.options.require(raftlog.FeatureJournals)
-}
 
 // match leaves out a topic that is still being moved here, which would fail the polls of all others.
 func (ms *Members) match(m *engine.Membership) (_ engine.Change, more bool, _ error) {

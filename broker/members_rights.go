@@ -9,21 +9,11 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/auth"
-	"ayder/raftlog"
 )
 
 // The log has a pattern's rights as of the member's last join. When its token comes with others, the leader joins the
 // member again (docs/decisions/0050-patterns.md). Only the member's principal can do that: a weaker token would take
 // topics from it, and a stronger one would lock its own token out.
-
-// principalFor is that of a member which joins with p. One that was logged proves that all nodes can apply it.
-func (c *Call) principalFor(p *engine.Pattern, was Assignment) string {
-	wasLogged := was.Member != nil && was.Member.Principal != ""
-	if p == nil || !(wasLogged || c.broker.options.allSupport(raftlog.FeatureJournals)) {
-		return ""
-	}
-	return c.principal()
-}
 
 // findHeld is find for a member of which the token may have lost some topics.
 func (ms *Members) findHeld(r *Request, group, id string) Assignment {

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"errors"
 	"iter"
 	"slices"
@@ -10,7 +9,6 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/raftlog"
 )
 
 // CommitOffset moves a group's committed offset in p forward. It does not check who is committing: see Fence.
@@ -46,7 +44,7 @@ func (l *Loop) CommitOffset(r *Request, p *engine.Partition, group []byte, offse
 // mayCommit notes that a group is in use, and checks what any commit of it in p needs.
 func (l *Loop) mayCommit(p *engine.Partition, group []byte, quota groupQuota) error {
 	l.broker.UseGroup(group)
-	if err := cmp.Or(l.broker.requireName(group), l.broker.mayAddGroup(p, group, quota)); err != nil {
+	if err := l.broker.mayAddGroup(p, group, quota); err != nil {
 		return err
 	}
 	for c := range l.batches.uncommitted {
@@ -56,17 +54,6 @@ func (l *Loop) mayCommit(p *engine.Partition, group []byte, quota groupQuota) er
 	}
 	return nil
 }
-
-// requireName refuses a group's name that an older member of the cluster would take for damage.
-func (b *Broker) requireName(group []byte) error {
-	if engine.ValidName(group) {
-		return nil
-	}
-	return b.requireGroups()
-}
-
-// requireGroups refuses what 0.2.0 does not know about groups.
-func (b *Broker) requireGroups() error { return b.options.require(raftlog.FeatureGroups) }
 
 func offsetError(err error, p *engine.Partition) error {
 	switch {
@@ -315,9 +302,6 @@ func (c *Call) reset(to *Reset, partitions []*engine.Partition) (map[record.Stre
 	offsets, all := map[record.Stream]uint64{}, slices.Values(partitions)
 	return offsets, c.writeEach(all, func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
 		if err := l.checkOpen(p); err != nil && to.Pattern == nil { // See commitAll.
-			return nil, 0, err
-		}
-		if err := l.broker.requireName([]byte(to.Group)); err != nil {
 			return nil, 0, err
 		}
 		quota := l.broker.groupQuotaIn(&c.Request, p, []byte(to.Group))

@@ -7,16 +7,12 @@ import (
 
 	"ayder/aof"
 	"ayder/engine"
-	"ayder/raftlog"
 )
 
-// storePatterns stores the patterns of m's members, once every node would delete them with their group. A group for
-// whose patterns there is no room still runs, and is listed as a problem.
+// storePatterns stores the patterns of m's members. A group for whose patterns there is no room still runs, and is
+// listed as a problem.
 func (ms *Members) storePatterns(m *engine.Membership) (engine.Change, error) {
 	l := ms.loop
-	if !l.broker.options.allSupport(raftlog.FeatureJournals) {
-		return engine.Change{}, nil
-	}
 	change, err := l.shard.Memberships().StorePatterns(l.batches.opener(aof.NoCommits), m)
 	if errors.Is(err, engine.ErrPatternsFull) {
 		err = nil

@@ -84,7 +84,7 @@ func (c *Call) setOffset(l *Loop, p *engine.Partition, group []byte, to Committe
 	var err error
 	if !plain {
 		quota := l.broker.groupQuotaIn(&c.Request, p, group)
-		err = cmp.Or(l.broker.RequireConfigs(), l.broker.mayAddGroup(p, group, quota))
+		err = l.broker.mayAddGroup(p, group, quota)
 	}
 	if len(to.Metadata) > max(len(stored), metadataBytesAlwaysAllowed) {
 		err = cmp.Or(err, l.broker.MayGrow())

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"ayder/aof"
-	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/budget"
 	"ayder/internal/clock"
@@ -49,16 +48,14 @@ type Options struct {
 	// ExplainMemory returns the message of problem.MemoryFull. The loops call it, so it must not block. It may be nil.
 	ExplainMemory func() string
 
-	CompressBatches string // see CompressAuto; may be empty
+	CompressBatches bool // see Broker.Compresses
 
-	TagTopics bool // new topics get an engine.Topic.Tag, once every member knows of tags
+	TagTopics bool // new topics get an engine.Topic.Tag
 
 	Cluster    Cluster // nil: a single node
 	WriteDisks int     // that a write waits for by default; 0: a majority of the voters
-	// AllSupport reports whether every member can apply a feature. Nil means yes.
-	AllSupport func(raftlog.Feature) bool
-	// AnyUnsupported reports whether a member has said that it cannot. Nil means no.
-	AnyUnsupported func(raftlog.Feature) bool
+	// Version is what this node speaks; 0: raftlog.NewestVersion.
+	Version raftlog.Version
 	// ClockCorrection is added to the clock. It is called often. May be nil.
 	ClockCorrection func() time.Duration
 	ClockNotes      ClockNotes              // of the last run; may be empty
@@ -88,25 +85,6 @@ type Options struct {
 	AutoCreate        bool // a write to a topic that does not exist creates it
 	DefaultPartitions uint32
 	DefaultMode       engine.Mode
-}
-
-// allSupport is AllSupport, but a kind of entry that came with 0.3.0 proves that every member has all that 0.3.0 has,
-// even one that the leader has not heard from.
-func (o *Options) allSupport(f raftlog.Feature) bool {
-	e := o.Engine
-	return o.AllSupport == nil ||
-		(f <= raftlog.FeatureConfigs && (e.ConfigsInUse() || e.WideNamesInUse() || e.KafkaGroups().InUse())) ||
-		(f <= raftlog.FeatureRunners && e.Definitions() != nil) ||
-		(f <= raftlog.FeatureJournals && (e.JournalsInUse() || e.HasStoredPatterns() || e.TiersInUse())) ||
-		o.AllSupport(f)
-}
-
-// require refuses a write that some member could not apply.
-func (o *Options) require(f raftlog.Feature) error {
-	if !o.allSupport(f) {
-		return problem.NotUpgraded
-	}
-	return nil
 }
 
 // QueryWorkersFor returns a suitable Options.QueryWorkers for the given number of cores.

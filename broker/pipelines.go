@@ -12,7 +12,6 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/auth"
-	"ayder/raftlog"
 )
 
 // CreatePipeline ensures that a pipeline of this name and definition exists: a query or join that keeps running and
@@ -102,34 +101,7 @@ func (c *Call) planPipeline(name string, d eval.Definition) (plan *eval.Plan, _ 
 	case len(text) > engine.PipelineTextMax:
 		return nil, nil, pipelineError(engine.ErrPipelineText, name)
 	}
-	spec := &engine.PipelineSpec{Name: name, Text: text}
-	if c.broker.options.allSupport(raftlog.FeatureJournals) {
-		spec.Creator = c.pipelineCreator()
-	}
-	return plan, spec, c.checkAllCanRun(plan)
-}
-
-// checkAllCanRun refuses a plan that an older leader would stop for good.
-func (c *Call) checkAllCanRun(plan *eval.Plan) error {
-	const upgrade = "to create a pipeline with %s, all nodes must be up and upgraded"
-	o := &c.broker.options
-	if option := plan.NewOption(); option != "" && !o.allSupport(raftlog.FeaturePieces) {
-		return problem.NodeConflict.With(upgrade, option)
-	}
-	if plan.IgnoresCase() && !o.allSupport(raftlog.FeatureIgnoreCase) {
-		return problem.NodeConflict.With(upgrade, "ignore_case")
-	}
-	if option := plan.JournalOption(); option != "" && !o.allSupport(raftlog.FeatureJournals) {
-		return problem.NotUpgraded.With(upgrade, option)
-	}
-	for _, s := range plan.Reads() {
-		if d := s.Decode; d != nil && d.SchemaText != "" {
-			if err := c.requireReaders(&engine.Schema{Type: d.Type, Text: d.SchemaText}); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	return plan, &engine.PipelineSpec{Name: name, Text: text, Creator: c.pipelineCreator()}, nil
 }
 
 // pipelineInputs finds where reading begins.

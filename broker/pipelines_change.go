@@ -11,8 +11,6 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/auth"
-	"ayder/internal/record"
-	"ayder/raftlog"
 )
 
 // PausePipeline stops a pipeline until it is resumed. It keeps its position and its open windows.
@@ -119,7 +117,7 @@ func (c *Call) replacePipeline(
 		case hasLostTopic(l.engine, p.Spec()):
 			return none, errLostTopic
 		}
-		if err := cmp.Or(l.broker.options.require(raftlog.FeatureJournals), c.findOutputs(l, plan, spec)); err != nil {
+		if err := c.findOutputs(l, plan, spec); err != nil {
 			return none, err
 		}
 		return c.redefinePipeline(l, plan, spec, p, discard)
@@ -189,11 +187,5 @@ func (l *Loop) updatePipeline(name string, u engine.PipelineUpdate) (engine.Chan
 	if u.Text != nil {
 		refuseAt = aof.NoData
 	}
-	open := func(size int) (*record.Batch, error) {
-		if err := l.broker.options.require(raftlog.FeatureJournals); err != nil {
-			return nil, err
-		}
-		return l.batches.opener(refuseAt)(size)
-	}
-	return l.shard.Pipelines().Update(open, []byte(name), u)
+	return l.shard.Pipelines().Update(l.batches.opener(refuseAt), []byte(name), u)
 }

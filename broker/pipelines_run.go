@@ -10,7 +10,6 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/raftlog"
 )
 
 const (
@@ -35,7 +34,6 @@ type pipelines struct {
 	due          bool // a pipeline is to be started, and nothing will notify it
 	listed       []*engine.Pipeline
 	topicChanges uint64
-	journals     bool // every node knew them
 }
 
 // The states of a pipeline.
@@ -85,12 +83,6 @@ func (r *pipelines) reconcile() {
 		}
 		return
 	}
-	if journals := l.broker.env.Journals(); journals != r.journals {
-		r.journals = journals
-		if journals {
-			r.onJournals()
-		}
-	}
 	if changes := l.engine.TopicChanges(); r.due || changes != r.topicChanges || !slices.Equal(all, r.listed) {
 		r.listed, r.topicChanges = all, changes
 		r.due = false
@@ -102,18 +94,6 @@ func (r *pipelines) reconcile() {
 	}
 	if len(r.running) > 0 {
 		r.reconcileIn(reconcileEvery)
-	}
-}
-
-// onJournals wakes the pipelines when the last node is upgraded. Only now may the clock close their windows, and one
-// that has failed may have done so only by the limits of the old steps.
-func (r *pipelines) onJournals() {
-	r.due = true
-	for _, p := range r.running {
-		p.notified = true
-		if p.state == stateFailed && !p.report.Journaled {
-			r.stop(p)
-		}
 	}
 }
 
@@ -201,8 +181,6 @@ func (r *pipelines) retry(id uint32, skipMessage bool) error {
 	switch {
 	case skipMessage && (p == nil || p.failedBy == nil):
 		return problem.BadQuery.With("skip_message applies only to a pipeline that a message has failed")
-	case skipMessage && !p.report.Journaled && !r.loop.broker.env.Journals():
-		return r.loop.broker.options.require(raftlog.FeatureJournals)
 	case p == nil || p.state != stateFailed:
 		return nil
 	}
@@ -402,15 +380,6 @@ func (p *pipeline) writeStep(at *engine.Partition) (done bool) {
 	if _, inFlight := l.shard.Steps().Count(at, p.ID()); inFlight >= stepsInFlightMax {
 		return false
 	}
-	if step.Journaled && !l.broker.env.Journals() { // a node was downgraded before the first such step
-		p.wait("")
-		return true
-	}
-	if step.Piece && !l.broker.options.allSupport(raftlog.FeaturePieces) {
-		p.state = stateWaiting
-		p.reason = "a window's rows exceed one batch: all nodes must be up and upgraded"
-		return false
-	}
 	c, err := l.batches.batchFor(aof.NoData, step.Size+batchOverheadMax)
 	switch {
 	case err == ErrStall:
@@ -428,23 +397,19 @@ func (p *pipeline) writeStep(at *engine.Partition) (done bool) {
 	if step.RecordsMs > 0 { // Followers take a later time than its frame's for a producer's, and would stamp before it.
 		l.broker.clock.passBeyond(step.RecordsMs - 1)
 	}
-	err = l.shard.Steps().Add(c.batch, at, &step.PipelineStep, step.Rows)
-	switch {
-	case errors.Is(err, engine.ErrPipelineState):
-		p.fail("state too large: " + err.Error())
-	case err != nil: // somebody else has moved it, or it is gone
-		p.wait(err.Error())
-	default:
-		c.messages += len(step.Rows)
-		l.counters.MessagesPiped.Add(uint64(len(step.Rows)))
-		l.counters.MessagesAppended.Add(uint64(len(step.Rows)))
-		p.step = nil
-		if p.letters != nil {
-			p.letters.steps = step.Number + 1
-		}
-		p.state = stateRunning
-		p.reason = ""
-		p.notify()
+	if err := l.shard.Steps().Add(c.batch, at, &step.PipelineStep, step.Rows); err != nil {
+		p.wait(err.Error()) // somebody else has moved it, or it is gone
+		return true
 	}
+	c.messages += len(step.Rows)
+	l.counters.MessagesPiped.Add(uint64(len(step.Rows)))
+	l.counters.MessagesAppended.Add(uint64(len(step.Rows)))
+	p.step = nil
+	if p.letters != nil {
+		p.letters.steps = step.Number + 1
+	}
+	p.state = stateRunning
+	p.reason = ""
+	p.notify()
 	return true
 }

@@ -2,12 +2,10 @@ package broker
 
 import (
 	"errors"
-	"sync/atomic"
 	"testing"
 
 	"ayder/broker/eval"
 	"ayder/engine"
-	"ayder/raftlog"
 	"ayder/test/testkit"
 )
 
@@ -23,20 +21,6 @@ func (f *fixture) awaitObstacle(pipeline string) {
 		s, _ := f.call().Pipeline(pipeline)
 		return s.State == stateWaiting && s.Counts != nil && s.Counts.Scanned > 0
 	})
-}
-
-func TestAQuietWindowClosesOnceAllNodesAreUpgraded(t *testing.T) {
-	t.Parallel()
-	var upgraded atomic.Bool
-	f := newFixture(t, 1, func(o *Options) {
-		o.AllSupport = func(f raftlog.Feature) bool { return f < raftlog.FeatureJournals || upgraded.Load() }
-	})
-	in := f.create("in", 1).Partition(0)
-	f.pipeline("p", `{"source":{"topic":"in"},"window":{"size_ms":1},"aggregate":{"measures":[{"op":"count"}]}}`)
-	testkit.Must(t, <-f.append(in, `{}`))
-	testkit.Eventually(t, "the pipeline to rest", func() bool { return f.caughtUp("p").WaitingFor != "" })
-	upgraded.Store(true)
-	f.awaitMessages("p", 1)
 }
 
 func TestAReplacementFreesAStepThatCannotBeWritten(t *testing.T) {
@@ -93,29 +77,4 @@ func TestAReplacementOutlivesAFailureOfTheOldDefinition(t *testing.T) {
 		p.onError(&eval.Failure{Reason: "its saved state is damaged"})
 	})
 	f.caughtUp("p")
-}
-
-// All nodes were upgraded for a while, in which the pipeline wrote nothing. So a node may still go back.
-func TestAPipelineBeginsNoJournalAfterADowngrade(t *testing.T) {
-	t.Parallel()
-	var downgraded atomic.Bool
-	f := newFixture(t, 1, func(o *Options) {
-		o.AllSupport = func(f raftlog.Feature) bool { return f < raftlog.FeatureJournals || !downgraded.Load() }
-	})
-	in := f.create("in", 1).Partition(0)
-	f.pipeline("p", `{"source":{"topic":"in"},"window":{"size_ms":10,"ts_field":"n"},
-		"aggregate":{"measures":[{"op":"count"}]}}`)
-	testkit.Eventually(t, "the pipeline to choose its format", func() (journaled bool) {
-		f.on(Catalogue, func(l *Loop) {
-			for _, p := range l.pipelines.running {
-				journaled = p.report.Journaled
-			}
-		})
-		return journaled
-	})
-	downgraded.Store(true)
-	testkit.Must(t, <-f.append(in, numbered(0, 11)...))
-	if s := f.caughtUp("p"); s.Progress.Journaled || s.Progress.Rows != 1 {
-		t.Errorf("%+v", s.Progress)
-	}
 }

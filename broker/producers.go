@@ -25,7 +25,7 @@ func sequenceError(code string, err error) *problem.Error {
 	return &problem.Error{Code: code, Message: err.Error(), FromState: true}
 }
 
-// SequenceBytes is the batch space that AppendSequenced, AllowNull and Compressed take together, besides the messages.
+// SequenceBytes is the batch space that AppendSequenced and Compressed take together, besides the messages.
 const SequenceBytes = 5 * record.SectionHeaderBytes
 
 // producerEpochMs is where the time in producers' ids begins: 2025. Its 41 bits last until 2094.
@@ -55,11 +55,6 @@ func (b *Broker) NewProducerID() uint64 {
 func (a Appender) AppendSequenced(
 	p *engine.Partition, q engine.Sequence, message func(i int) *record.Record,
 ) (engine.Append, error) {
-	if l := a.loop; !l.engine.ProducersInUse() {
-		if err := l.broker.options.require(raftlog.FeatureKafka); err != nil {
-			return engine.Append{}, err
-		}
-	}
 	switch dup, err := p.CheckSequence(q); {
 	case err != nil:
 		return dup, sequenceErrors[err]
@@ -77,17 +72,4 @@ func (a Appender) AppendSequenced(
 		p.NoteSequence(a.pending.batch, q)
 	}
 	return got, err
-}
-
-// AllowNull must succeed before a message with a null value is appended to p: an older node would show it as empty.
-// The first time it leaves a mark in the log, so that the members need not be asked again.
-func (a Appender) AllowNull(p *engine.Partition) error {
-	if a.pending == nil || a.loop.engine.ProducersInUse() {
-		return nil
-	}
-	err := a.loop.broker.options.require(raftlog.FeatureKafka)
-	if err == nil {
-		p.MarkProducers(a.pending.batch)
-	}
-	return err
 }

@@ -8,7 +8,6 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/raftlog"
 )
 
 // PauseQueue stops or resumes the handing out of jobs. Unlike ConfigureQueue, it creates no group.
@@ -57,9 +56,6 @@ func (c *Call) Redrive(topic, group string) (n uint64, err error) {
 
 // PurgeQueue cancels all of a group's jobs in one commit, and returns how many. Its dead letters stay.
 func (c *Call) PurgeQueue(topic, group string) (n uint64, err error) {
-	if err := c.broker.options.require(raftlog.FeatureControl); err != nil {
-		return 0, err
-	}
 	purge := func(t *engine.Topic, d *engine.Dispatcher, _ uint64) { n = d.Purge(t) }
 	err = c.destroy("purged a queue group", func() (bool, error) {
 		err := c.decideOnQueue(topic, group, true, purge)
@@ -100,7 +96,7 @@ func (c *Call) onJob(
 	topic, group string, at JobPlace, what string, f func(d *engine.Dispatcher, j *foundJob, nowMs uint64) error,
 ) error {
 	s, err := c.queueState(topic, group)
-	if err = cmp.Or(err, c.broker.options.require(raftlog.FeatureControl)); err != nil {
+	if err != nil {
 		return err
 	}
 	at.Topic = cmp.Or(at.Topic, s.Settings.DeadTopic)

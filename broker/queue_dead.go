@@ -13,7 +13,6 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/raftlog"
 )
 
 // Headers that a dead letter gets besides its own.
@@ -152,7 +151,7 @@ func (w *deadLetterWriter) begin() error {
 	}
 	err = w.changeQueue(w.queue, 1, func(d *engine.Dispatcher) {
 		w.id = d.ID()
-		w.from, w.flagged = d.BeginMove(p, w.broker.options.allSupport(raftlog.FeatureLetters))
+		w.from, w.flagged = d.BeginMove(p)
 	})
 	if w.into = w.broker.Engine().Partition(w.from.Stream); err == nil && w.into == nil {
 		return errMoveSuperseded

@@ -5,7 +5,6 @@ import (
 
 	"ayder/aof"
 	"ayder/engine"
-	"ayder/raftlog"
 )
 
 // queueDefaults are the settings of a new queue group. If its default dead-letter topic may be another tenant's, it
@@ -44,20 +43,12 @@ func (c *Call) withOwnerRecorded(topic string, leaves func(group, dead string) b
 	return err
 }
 
-// recordOwner notes nothing while a node runs 0.2.0, which lets tokens reach the letters by their name anyway. If a
-// node's version is merely unknown, it refuses where some token would gain access.
 func (c *Call) recordOwner(dead, owner string) error {
-	t, o := c.broker.Engine().Topic([]byte(dead)), &c.broker.options
+	t := c.broker.Engine().Topic([]byte(dead))
 	if t == nil || t.NotesOwner(owner) {
 		return nil
 	}
 	return c.write(Catalogue, func(l *Loop) (command, error) {
-		if !o.allSupport(raftlog.FeatureLetters) {
-			if !c.someTokenSeparates(dead, owner) {
-				return command{}, nil
-			}
-			return command{}, o.require(raftlog.FeatureQueues) // every node that was heard from has these
-		}
 		open, err := l.batches.batchFor(aof.NoWrites, commandBytes)
 		if err != nil {
 			return command{}, err

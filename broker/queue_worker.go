@@ -10,7 +10,6 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/budget"
-	"ayder/raftlog"
 )
 
 // Worker lets a runner work for a queue group. Its methods block, and belong to the runner's goroutine unless they say
@@ -54,19 +53,6 @@ func (c *Call) FindQueue(topic, group string) (id uint64, s engine.QueueSettings
 		return command{}, nil
 	})
 	return id, s, err
-}
-
-// RequirePush fails unless every member that may come to lead knows raftlog.FeaturePush.
-func (c *Call) RequirePush() error { return c.broker.options.require(raftlog.FeaturePush) }
-
-// RequireUnchangedHeaders is RequirePush for raftlog.FeatureUnchangedHeaders.
-func (c *Call) RequireUnchangedHeaders() error {
-	return c.broker.options.require(raftlog.FeatureUnchangedHeaders)
-}
-
-// RequireSignatureHeaders is RequirePush for raftlog.FeatureSignatureHeaders.
-func (c *Call) RequireSignatureHeaders() error {
-	return c.broker.options.require(raftlog.FeatureSignatureHeaders)
 }
 
 // NewWorker begins to work for the queue group with that id. Close must follow.

@@ -11,7 +11,6 @@ import (
 	"ayder/engine"
 	"ayder/internal/auth"
 	"ayder/internal/record"
-	"ayder/raftlog"
 )
 
 const queueRetryAfter = 100 * time.Millisecond // after the log has refused a change
@@ -108,14 +107,6 @@ func (qs *queues) activate(group *engine.Queue) *Queue {
 	return q
 }
 
-// requireQueues refuses the first use of queue groups or delays while a member of the cluster could not apply it.
-func (b *Broker) requireQueues() error {
-	if b.Engine().QueueCount() > 0 {
-		return nil
-	}
-	return b.options.require(raftlog.FeatureQueues)
-}
-
 // ErrRocketDelay refuses a delayed message for a rocket topic.
 var ErrRocketDelay = problem.NeedsSealed.With("a delay is for queue groups, and a rocket topic has none")
 
@@ -124,7 +115,7 @@ func (b *Broker) CheckDelay(p *engine.Partition) error {
 	if p.Rocket() {
 		return ErrRocketDelay
 	}
-	return b.requireQueues()
+	return nil
 }
 
 // find routes r to the loop of a topic's queue groups. The group is nil if it does not exist.
@@ -181,14 +172,8 @@ func (qs *queues) configure(
 	t *engine.Topic, group string, s engine.QueueSettings, latest bool,
 ) (*record.Batch, error) {
 	l := qs.loop
-	if err := l.broker.requireQueues(); err != nil {
-		return nil, err
-	}
 	if err := l.broker.CheckHome("the group's dead_letter_topic", s.DeadTopic); err != nil {
 		return nil, err
-	}
-	if s.Paused && !l.broker.options.allSupport(raftlog.FeatureControl) {
-		return nil, problem.NotUpgraded
 	}
 	refused := aof.NoCommits // on a full disk, resuming a group may be what frees space
 	if t.Partition(0).Queue([]byte(group)) == nil {

@@ -11,7 +11,6 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/raftlog"
 )
 
 const (
@@ -92,7 +91,7 @@ func (r *retention) retainSome() (done bool) {
 	_, leadMs := l.broker.clock.nowAndLead()
 	l.shard.Floors().SetLead(leadMs)
 	l.shard.Floors().SetDiskFull(l.broker.shortage() != aof.NoShortage)
-	l.shard.Floors().SetMarksStarts(l.broker.mayMarkStarts())
+	l.shard.Floors().SetMarksStarts(l.broker.MayGrow() == nil)
 	_, done = l.shard.Floors().Retain(c.batch, retentionCommands)
 	l.net.WakeAt(l.net.Now()) // the next turn submits it
 	return done
@@ -101,9 +100,6 @@ func (r *retention) retainSome() (done bool) {
 // SetRetention changes the policy of a partition, a topic, a pattern or all topics, and returns the resulting policy.
 func (c *Call) SetRetention(u engine.RetentionUpdate) (now engine.Policy, err error) {
 	err = c.write(Catalogue, func(l *Loop) (command, error) {
-		if err := l.broker.options.require(raftlog.FeatureUnfinished); err != nil && u.OnlyUnfinished {
-			return command{}, err
-		}
 		if u.Scope == engine.ByPattern {
 			if err := c.admitPatternPolicy(&u); err != nil {
 				return command{}, err
@@ -263,7 +259,7 @@ func (c *Call) moveFloor(p *engine.Partition, to engine.Mark) (messages, bytes u
 		}
 		size := commandBytes
 		// What a move trims was deleted in the old topic, perhaps before the groups came.
-		marks := to.Offset > p.Floor() && l.engine.IsRead(t) && l.broker.mayMarkStarts() &&
+		marks := to.Offset > p.Floor() && l.engine.IsRead(t) && l.broker.MayGrow() == nil &&
 			!MoveOf(t.Spec().Configs).Arriving
 		if marks {
 			size += engine.StartsBytesMax

@@ -10,7 +10,6 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/raftlog"
 )
 
 // ScheduleKind is the kind of a schedule's definition.
@@ -174,7 +173,7 @@ func (s *schedule) check(c *Call, stored *schedule) error {
 	case !engine.ValidGroup([]byte(s.SkipIfBusy)):
 		return problem.BadDefinition.With("skip_if_busy: it must be the name of a group that reads the topic")
 	}
-	return c.broker.options.require(raftlog.FeatureSkips)
+	return nil
 }
 
 var errOthersSchedule = problem.Forbidden.With("the token has no access to the schedule's topic")

@@ -10,7 +10,6 @@ import (
 	"ayder/engine"
 	"ayder/internal/record"
 	"ayder/query/schema"
-	"ayder/raftlog"
 )
 
 // Schema finds a registered schema.
@@ -28,10 +27,7 @@ func (c *Call) RegisterSchema(s *engine.Schema) (id uint32, created bool, err er
 	if err := c.onSchemaWorker(func() error { return badSchema(schema.Check(eval.SchemaOf(s))) }); err != nil {
 		return 0, false, err
 	}
-	if err := c.requireReaders(s); err != nil {
-		return 0, false, err
-	}
-	if s.Type == schema.Avro { // so that older versions, and clients in other languages, can read what is stored
+	if s.Type == schema.Avro { // so that clients in other languages can read what is stored
 		s.Text = string(schema.WithoutComments([]byte(s.Text)))
 	}
 	err = c.write(Catalogue, func(l *Loop) (command, error) {
@@ -44,20 +40,6 @@ func (c *Call) RegisterSchema(s *engine.Schema) (id uint32, created bool, err er
 		return command{batch: got.Batch}, err
 	})
 	return id, created, err
-}
-
-// requireReaders refuses a schema that a member of the cluster could not apply, or whose messages it would skip.
-func (c *Call) requireReaders(s *engine.Schema) error {
-	refusal := c.broker.options.require(raftlog.FeatureNovelSchemas)
-	if refusal == nil {
-		return nil
-	}
-	return c.onSchemaWorker(func() error {
-		if schema.IsNovel(eval.SchemaOf(s)) {
-			return refusal
-		}
-		return nil
-	})
 }
 
 func (c *Call) registerSchema(l *Loop, s *engine.Schema) (engine.Registration, error) {

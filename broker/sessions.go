@@ -3,7 +3,6 @@ package broker
 import (
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/raftlog"
 )
 
 // Session says that a request's idempotency key is a call of a session. The zero value says that it is not.
@@ -24,22 +23,8 @@ var (
 		"whether this one was stored. It has not stored it now")
 	errForgotten = problem.Uncertain.With("The server may have forgotten the session since the first attempt, " +
 		"so it does not know whether that was stored. It has not stored the retry. Sessions last for an hour, or " +
-		"for less if very many clients come and go: see ayder_sessions_evicted_total, and during an upgrade " +
-		"ayder_idempotency_reach_seconds")
+		"for less if very many clients come and go: see ayder_sessions_evicted_total")
 )
-
-// KeepsSession reports whether a call is remembered in its session. Otherwise it is an ordinary key: a member of an
-// older version would find no sessions in a checkpoint. Sessions in the log prove that a silent member knew them.
-func (b *Broker) KeepsSession(s Session) bool {
-	o := &b.options
-	switch {
-	case !s.Named:
-		return false
-	case o.AnyUnsupported != nil && o.Engine.Sessions().Count > 0:
-		return !o.AnyUnsupported(raftlog.FeatureSessions)
-	}
-	return o.allSupport(raftlog.FeatureSessions)
-}
 
 // CheckCall returns the options with which to append a session's call to p, which this loop owns. No other write may
 // reach the log of p in between.
@@ -48,7 +33,7 @@ func (l *Loop) CheckCall(p *engine.Partition, key []byte, s Session) (o engine.P
 		return o, nil
 	}
 	found, err := l.shard.FindCall(p, key, l.broker.clock.now())
-	o.First, o.InSession = found.First, l.broker.KeepsSession(s)
+	o.First, o.InSession = found.First, true
 	return o, l.broker.judgeCall(s, found, err)
 }
 

@@ -10,7 +10,6 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/raftlog"
 )
 
 const (
@@ -57,11 +56,6 @@ func (c *StreamChange) Next() StreamOffset { return StreamOffset{c.Tail, c.Histo
 // Create makes sure that a stream exists as spec says.
 func (s *Streams) Create(spec *engine.StreamSpec, w *engine.StreamWrite) (StreamChange, error) {
 	l := s.loop
-	if !l.shard.Streams().Used() {
-		if err := l.broker.options.require(raftlog.FeatureStreams); err != nil {
-			return StreamChange{}, err
-		}
-	}
 	if err := l.broker.MayGrow(); err != nil {
 		return StreamChange{}, err
 	}

@@ -27,7 +27,7 @@ func (b *Broker) historyOfStreamRecordIn(epochs []LogEpoch, offset uint64) Histo
 	if offset == engine.LostAppend {
 		return History{}
 	}
-	if own := b.comingEpoch(); own != nil && offset >= own.StreamsFrom {
+	if own := b.epoch.Load(); own != nil && offset >= own.StreamsFrom {
 		return own.historyAt(own.AfterIndex + 1)
 	}
 	return streamHistoryIn(epochs, offset)

@@ -9,7 +9,6 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/query/schema"
-	"ayder/raftlog"
 )
 
 // SubjectEdit changes s, which is a copy, and reports whether it has. If it returns a schema, that is registered and
@@ -28,9 +27,6 @@ func (c *Call) EditSubject(name string, edit SubjectEdit) (*engine.Subject, erro
 		s := *old
 		s.Name, s.Versions = name, slices.Clone(old.Versions)
 		changed, add, refusal := edit(&s, defaults)
-		if add != nil && refusal == nil {
-			refusal = c.requireReaders(add)
-		}
 		if add != nil {
 			next := engine.SubjectVersion{Number: 1}
 			if n := len(s.Versions); n > 0 {
@@ -61,9 +57,6 @@ func (c *Call) EditSubject(name string, edit SubjectEdit) (*engine.Subject, erro
 }
 
 func (c *Call) putSubject(l *Loop, s *engine.Subject, add *engine.Schema, grows bool) (command, error) {
-	if err := l.broker.options.require(raftlog.FeatureSubjects); err != nil {
-		return command{}, err
-	}
 	open := l.batches.opener(aof.NoCommits)
 	if grows {
 		if err := l.shard.Subjects().Admit(s, c.HasPrefix()); err != nil {

@@ -4,8 +4,6 @@ import (
 	"ayder/aof"
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/internal/record"
-	"ayder/raftlog"
 )
 
 // ErrManifestChanged says that another change of the manifest came first.
@@ -16,7 +14,7 @@ var ErrManifestChanged = engine.ErrManifestChanged
 // must keep a rule.
 func (c *Call) SetTierRule(topicOrGlob string, s *engine.TierSettings) error {
 	return c.write(Catalogue, func(l *Loop) (command, error) {
-		topics, open := l.shard.Catalogue(), l.tierOpener(aof.NoWrites)
+		topics, open := l.shard.Catalogue(), l.batches.opener(aof.NoWrites)
 		if err := waitFor(topics.Tiering()); err != nil {
 			return command{}, err
 		}
@@ -72,26 +70,14 @@ func (c *Call) PutManifest(
 			}
 		}
 		cmd.concern = ConcernMajority // a voter that lags may be waiting for the space that an eviction frees
-		cmd.batch, head, err = l.shard.Catalogue().PutManifest(l.tierOpener(aof.NoKeyDeletes), topic, old, next, file)
+		open := l.batches.opener(aof.NoKeyDeletes)
+		cmd.batch, head, err = l.shard.Catalogue().PutManifest(open, topic, old, next, file)
 		return cmd, err
 	})
 	if err != nil {
 		return nil, err
 	}
 	return head, nil
-}
-
-// RequireTiers tells beforehand whether a rule would be refused because of an older node.
-func (c *Call) RequireTiers() error { return c.broker.options.require(raftlog.FeatureTiers) }
-
-// tierOpener is batcher.opener for commands that older nodes do not know.
-func (l *Loop) tierOpener(refuseAt aof.Shortage) engine.Opener {
-	return func(size int) (*record.Batch, error) {
-		if err := l.broker.options.require(raftlog.FeatureTiers); err != nil {
-			return nil, err
-		}
-		return l.batches.opener(refuseAt)(size)
-	}
 }
 
 // Branch names the log's history since the last restore or cut, or is "" before the first epoch. A leader knows it even

@@ -10,7 +10,6 @@ import (
 	"ayder/broker/brokertest"
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/raftlog"
 	"ayder/test/testkit"
 )
 
@@ -22,26 +21,6 @@ func TestAManifestFitsTheSmallestFrame(t *testing.T) {
 
 func (f *fixture) firstHead(t *engine.Topic) (*engine.Manifest, error) {
 	return f.call().PutManifest(t.ID(), nil, &engine.Manifest{Topic: t.ID(), Name: t.Name(), Folder: "f"}, nil)
-}
-
-func TestTieringWaitsForEveryMember(t *testing.T) {
-	var upgraded atomic.Bool
-	f := newFixture(t, 1, func(o *Options) {
-		o.AllSupport = func(is raftlog.Feature) bool { return is < raftlog.FeatureTiers || upgraded.Load() }
-	})
-	topic, on := f.create("t", 1), &engine.TierSettings{}
-	_, err := f.firstHead(topic)
-	for _, err := range []error{err, f.call().SetTierRule("t", on), f.call().SetTierRule("t*", on)} {
-		if !errors.Is(err, problem.NotUpgraded) {
-			t.Errorf("with an old member: %v", err)
-		}
-	}
-	testkit.Must(t, f.call().SetTierRule("t", nil))
-	upgraded.Store(true)
-	testkit.Must(t, f.call().SetTierRule("t", on))
-	upgraded.Store(false) // A new leader has not heard from a member that is down.
-	_, err = f.firstHead(topic)
-	testkit.Must(t, err)
 }
 
 func TestOneOfTwoChangesOfAHeadWins(t *testing.T) {

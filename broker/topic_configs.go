@@ -5,16 +5,7 @@ import (
 
 	"ayder/aof"
 	"ayder/engine"
-	"ayder/raftlog"
 )
-
-// RequireConfigs returns why topic configs and the metadata of commits cannot be stored yet.
-func (b *Broker) RequireConfigs() error { return b.options.require(raftlog.FeatureConfigs) }
-
-// MemberLacksConfigs reports whether a member is known to be too old for them, and is not just silent.
-func (b *Broker) MemberLacksConfigs() bool {
-	return b.options.AnyUnsupported != nil && b.options.AnyUnsupported(raftlog.FeatureConfigs)
-}
 
 // ConfigureTopic changes a topic's retention, compaction and configs in one frame. change gets the present settings on
 // a loop, perhaps several times. It alters their Compaction and Configs, and returns the update of the retention.
@@ -68,12 +59,6 @@ func configureBytes(spec engine.TopicSpec) int {
 func (b *Broker) mayConfigure(from, to engine.TopicSpec) (err error) {
 	if to.Compaction.On && !from.Compaction.On {
 		err = b.mayCompact(to.Name)
-	}
-	if err == nil && to.OnlyUnfinished && !from.OnlyUnfinished {
-		err = b.options.require(raftlog.FeatureUnfinished)
-	}
-	if err == nil && to.Configs != from.Configs {
-		err = b.RequireConfigs()
 	}
 	if err == nil && len(to.Configs) > len(from.Configs) {
 		err = b.MayGrow()

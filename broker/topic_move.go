@@ -10,7 +10,6 @@ import (
 	"ayder/aof"
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/raftlog"
 )
 
 // A topic notes its part in a move among its configs, which are logged, replicated and backed up with it.
@@ -75,9 +74,6 @@ func (m TopicMove) In(configs engine.Configs) engine.Configs {
 	}
 	return engine.ConfigsOf(values)
 }
-
-// RequireMoves returns why a topic cannot be closed yet: an older leader would go on writing to it.
-func (b *Broker) RequireMoves() error { return b.options.require(raftlog.FeatureMoves) }
 
 // marked returns the topic of p if its configs begin with line.
 func (l *Loop) marked(p *engine.Partition, line string) *engine.Topic {

@@ -8,7 +8,6 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/raftlog"
 )
 
 // Topic finds a topic by its name.
@@ -72,8 +71,7 @@ func (l *Loop) AutoCreate(r *Request, name []byte, size int, refusal error) erro
 }
 
 func (l *Loop) createTopic(b *record.Batch, spec engine.TopicSpec) (engine.Creation, error) {
-	o := &l.broker.options
-	spec.Tagged = o.TagTopics && o.allSupport(raftlog.FeatureTags)
+	spec.Tagged = l.broker.options.TagTopics
 	return l.shard.Catalogue().CreateTopic(b, spec)
 }
 

@@ -6,7 +6,6 @@ import (
 	"ayder/aof"
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/raftlog"
 )
 
 // DeleteTopicsMax is how many topics DeleteTopics takes, which bounds the work of its frame.
@@ -65,8 +64,5 @@ func (c *Call) admitPatternPolicy(u *engine.RetentionUpdate) error {
 	if err := e.AdmitPatternPolicy(u, owns); err != nil {
 		return problem.LimitReached.With("%v", err)
 	}
-	if len(e.PatternPolicies()) > 0 {
-		return nil
-	}
-	return c.broker.options.require(raftlog.FeatureJournals)
+	return nil
 }

@@ -8,7 +8,6 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/raftlog"
 )
 
 // Limits of writers.
@@ -42,7 +41,7 @@ func (l *Loop) CheckMove(p *engine.Partition, m Move) error {
 	case p.WriterCount() >= alwaysAllowedPerPartition:
 		return l.broker.MayGrow()
 	}
-	return l.broker.options.require(raftlog.FeatureWriters)
+	return nil
 }
 
 // Move adds a move that has passed CheckMove to the batch. The reservation must include m.Bytes.
@@ -65,8 +64,8 @@ func (c *Call) SetWriters(p *engine.Partition, writers []engine.Writer) error {
 		if !slices.ContainsFunc(writers, func(w engine.Writer) bool { return w.Position != "" }) {
 			refused = aof.NoWrites
 		}
-		if err := l.broker.options.require(raftlog.FeatureWriters); err != nil || p.DeletedAt() != 0 {
-			return command{}, err
+		if p.DeletedAt() != 0 {
+			return command{}, nil
 		}
 		open, err := l.batches.batchFor(refused, len(writers)*MoveBytes)
 		if err != nil {

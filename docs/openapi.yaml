@@ -1354,7 +1354,7 @@ paths:
 
         Repeating the request returns 200, and reusing the name for another definition returns 409 `pipeline_exists`. If its
         input or output was deleted, repeating the request makes a new pipeline and returns 201. A pipeline that would form a cycle
-        with others gets 400 `bad_query`. An option that some node does not know yet gets 503 `not_upgraded` or 409 `node_conflict`.
+        with others gets 400 `bad_query`.
       x-role: read+write+admin
       requestBody:
         required: true
@@ -3694,7 +3694,7 @@ paths:
       summary: Remove deleted data from this node's files, and wait for it
       description: |
         Returns when nothing that was deleted before the call is left in this node's files, except what `kept` names. It is not
-        forwarded: call it on every node. It needs a leader, and all members upgraded. It goes on if the client leaves, and may be
+        forwarded: call it on every node. It needs a leader. It goes on if the client leaves, and may be
         repeated. With `Accept: application/x-ndjson`, a line `{"progress":{"elapsed_ms":…}}` comes every second before the result.
         Needs a token without a prefix.
 
@@ -4767,7 +4767,7 @@ components:
         If `Accept` asks for JSON lines and the evaluation takes over a second: a line
         `{"progress":{"scanned":1,"total":9,"elapsed_ms":1000}}` every second, then the result or an error as the last line.
         Check that line's `ok`, because the status has already been sent. If the server stops or the token is revoked before it, the response breaks off.
-    KeyHistory: {type: string, maxLength: 64, description: 'opaque; send it back beside `cas`, which a restore may give out again. Absent in a mixed cluster, and before the commit'}
+    KeyHistory: {type: string, maxLength: 64, description: 'opaque; send it back beside `cas`, which a restore may give out again. Absent before the commit'}
     KVChanged:
       type: object
       required: [ok]
@@ -5248,7 +5248,7 @@ components:
     History:
       type: string
       maxLength: 64
-      description: Opaque. It names the log in which a position was reached. Keep it with the position, and send both back. It is missing until every node is upgraded and something was written.
+      description: Opaque. It names the log in which a position was reached. Keep it with the position, and send both back. It is missing until something was written.
     Resets:
       type: array
       description: where a reader does not go on as it would have
@@ -5623,6 +5623,7 @@ components:
         ok: {type: boolean, x-const: true}
         node_id: {type: string}
         cluster_id: {type: string, description: absent until the node has founded or joined a cluster}
+        cluster_version: {type: string, description: 'the version of the node protocol that all members speak, such as `1.13`. A node that speaks less is refused'}
         role: {enum: [leader, follower, candidate, learner]}
         role_code: {type: integer, format: int64, minimum: 0, maximum: 3}
         term: {type: integer, format: int64}

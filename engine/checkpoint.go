@@ -92,11 +92,15 @@ func (c *Capture) appendExtensions(dst []byte) []byte {
 		if encode == nil {
 			continue
 		}
-		before := len(dst)
-		dst = c.appendExtension(dst, extensions[i].tag, encode)
-		if len(dst) > before {
-			count++
+		head := len(dst)
+		dst = le.AppendUint64(le.AppendUint32(dst, extensions[i].tag), 0)
+		start := len(dst)
+		if dst = encode(dst); len(dst) == start {
+			dst = dst[:head]
+			continue
 		}
+		le.PutUint64(dst[start-8:], uint64(len(dst)-start))
+		count++
 	}
 	le.PutUint32(dst[at:], count)
 	return dst

@@ -32,8 +32,6 @@ type Capture struct {
 	extensions []encoder    // in the order of the table
 	encoding   longWork
 
-	omitsLosses bool // see OmitLosses
-
 	next  record.Stream           // the first partition that Collect has not reached
 	early map[*Partition]captured // those that changed before it did
 }

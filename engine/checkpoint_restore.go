@@ -215,7 +215,6 @@ func (p *Partition) restoreGroups(d *codec.Reader, groups uint32) error {
 			return fmt.Errorf("group %q at offset %d is impossible", name, offset)
 		}
 		before = string(name)
-		noteGroupName(p.owner.engine, name)
 		p.group(name).commit(offset)
 		p.countReader(name, 1)
 	}

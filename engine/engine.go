@@ -96,13 +96,12 @@ type Engine struct {
 	cuts      atomic.Uint64 // see FloorMoves
 	queues    atomic.Int64  // queue groups
 	jobBytes  atomic.Int64  // see JobBytes
-	wideNames atomic.Bool   // see WideNamesInUse
-	kv        [KVBuckets]kvBucket
-	streams   Streams
+
+	kv      [KVBuckets]kvBucket
+	streams Streams
 
 	indexMemory, offsetMemory, producerMemory topicTally
 
-	configsUsed    atomic.Bool // see ConfigsInUse
 	compressedUsed atomic.Bool // see CompressedInUse
 }
 

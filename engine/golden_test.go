@@ -110,7 +110,11 @@ func TestPatternsOfVersion2(t *testing.T) {
 	w.topic("o.us.1", 1)
 	w.match()
 	w.wantHas("g", "several", "o.us.1/0")
-	goldenLog(t, "patterns", w)
+	goldenLog(t, "even", w)
+
+	w.start(New(Config{})) // The same, from before commands asked for even shares.
+	testkit.Must(t, w.e.Restore(golden(t, "patterns/checkpoint")))
+	replayGolden(t, "patterns/log", w)
 }
 
 // Section type 43 before the first compressed section, and extension 43.

@@ -94,13 +94,6 @@ type KafkaGroups struct {
 // KafkaGroups returns the groups of Kafka's protocol that are in the log.
 func (e *Engine) KafkaGroups() *KafkaGroups { return &e.kafkaGroups }
 
-// InUse reports whether the log has ever had a group, which proves that every node can apply the commands.
-func (k *KafkaGroups) InUse() bool {
-	k.mu.RLock()
-	defer k.mu.RUnlock()
-	return k.asOf > 0
-}
-
 // Of returns the groups of a name.
 func (k *KafkaGroups) Of(name string) []*KafkaGroup {
 	k.mu.RLock()

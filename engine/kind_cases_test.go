@@ -153,7 +153,7 @@ func buryInOut(offset uint64) func(*world) {
 		r, _ := w.take(q, "", 0)
 		w.applyVerdict(q, r, Verdict{Kind: Reject})
 		w.decide(q, func(d *Dispatcher) {
-			d.BeginMove(w.e.TopicByID(2).Partition(0), true)
+			d.BeginMove(w.e.TopicByID(2).Partition(0))
 			d.EndMove([]Receipt{r}, offset, offset+1)
 		})
 	}

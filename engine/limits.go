@@ -79,16 +79,13 @@ const (
 
 // Limits of pipelines.
 const (
-	PipelinesMax       = 1000
-	pipelineIDMax      = 1 << 30                // pipelines that a log may ever have had
-	PipelineInputsMax  = 2                      // what a join reads
-	PipelineTextMax    = 1 << 20                // bytes of what one does
-	pipelineTextsMax   = 64 << 20               // of all together
-	PipelineStartsMax  = 200_000                // start positions of one pattern: a command of a few megabytes
-	PipelinePagesMax   = 2 * TopicPartitionsMax // that one step reads
-	PipelineJournalMax = 64                     // steps whose pages are read again at most when one goes on elsewhere
-	PipelineStateMax   = 4 << 20                // bytes that its query may remember
-	pipelineStatesMax  = 512 << 20              // of all together
+	PipelinesMax      = 1000
+	pipelineIDMax     = 1 << 30                // pipelines that a log may ever have had
+	PipelineInputsMax = 2                      // what a join reads
+	PipelineTextMax   = 1 << 20                // bytes of what one does
+	pipelineTextsMax  = 64 << 20               // of all together
+	PipelineStartsMax = 200_000                // start positions of one pattern: a command of a few megabytes
+	PipelinePagesMax  = 2 * TopicPartitionsMax // that one step reads
 )
 
 // Limits of queue groups.

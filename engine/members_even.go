@@ -11,14 +11,10 @@ import (
 //
 // Only commands that say so are applied like this, since a log must replay to the same owners.
 
-// SpreadTopicsIf says when commands may ask for even shares of each topic. It is called before the first command.
-func (e *Engine) SpreadTopicsIf(allowed func() bool) { e.memberships.maySpread = allowed }
-
 // spreads reports whether a command about old is to ask for that.
 func (g *Memberships) spreads(old *Membership, c *membersCommand) bool {
-	hasPatterns := c.pattern != nil || (old != nil && old.HasPatterns()) ||
+	return c.pattern != nil || (old != nil && old.HasPatterns()) ||
 		(c.kind == membersMerge && g.Get([]byte(c.members[0])).HasPatterns())
-	return hasPatterns && g.maySpread != nil && g.maySpread()
 }
 
 // evenAssignment goes through the topics one by one.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"ayder/internal/record"
 	"ayder/test/testkit"
 )
 
@@ -40,7 +41,6 @@ func TestPatternsDivideEachTopicWithFewMoves(t *testing.T) {
 	for seed := range uint64(12) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		w := newWorld(t, Config{Shards: 1})
-		w.memberships().engine.SpreadTopicsIf(func() bool { return true })
 		group := func() *Membership { return w.memberships().Get([]byte("g")) }
 		topics := 0
 		addTopic := func() {
@@ -76,18 +76,23 @@ func TestPatternsDivideEachTopicWithFewMoves(t *testing.T) {
 	}
 }
 
+// The log is of a release whose commands did not ask for even shares: a and b have joined with o.*, over two topics.
 func TestOnlyCommandsThatSaySoDivideEachTopic(t *testing.T) {
-	w, allowed := newWorld(t, Config{Shards: 1}), false
-	w.memberships().engine.SpreadTopicsIf(func() bool { return allowed })
-	w.topic("o.eu", 2)
-	w.topic("o.us", 2)
-	testkit.Must(t, w.joinPattern("a", "o.*", "o.*"))
-	testkit.Must(t, w.joinPattern("b", "o.*", "o.*"))
-	w.rest("g")
+	w := newWorld(t, Config{Shards: 1})
+	fuzzFrames(golden(t, "patterns/uneven"), func(f record.Frame) bool {
+		for it := f.Iter(); ; {
+			sec, ok := it.Next()
+			if !ok {
+				break
+			}
+			w.open[0].AppendCommand(sec.Type, sec.Stream, sec.Base, sec.Body)
+		}
+		w.commit()
+		return true
+	})
 	w.wantHas("g", "b", "o.eu/0", "o.eu/1")
 
 	before := w.checkpoint()
-	allowed = true
 	testkit.Must(t, w.joinPattern("b", "o.*s*", "o.*"))
 	testkit.Must(t, w.joinPattern("b", "o.**", "o.*"))
 	wantEven(t, w.match())

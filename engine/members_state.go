@@ -101,7 +101,6 @@ type Memberships struct {
 	memory atomic.Int64 // their part of Engine.GroupBytes
 
 	hadPatterns atomic.Bool // see Engine.PatternsInUse
-	maySpread   func() bool // see Engine.SpreadTopicsIf
 }
 
 type pendingChange struct {
@@ -144,7 +143,6 @@ func (g *Memberships) Get(name []byte) *Membership {
 
 // put replaces the group of m's name; one without members ends.
 func (g *Memberships) put(m *Membership) {
-	noteGroupName(g.engine, m.Name())
 	if g.places == nil {
 		g.places, g.byGroup = map[string]int{}, map[string][]*Membership{}
 		g.scans = map[string]patternScan{}

@@ -587,23 +587,3 @@ func TestATenantGetsHalfOfTheGroups(t *testing.T) {
 	}
 	testkit.Must(t, join("more", "bank."))
 }
-
-func TestWideGroupNamesAreKnownAfterARestart(t *testing.T) {
-	for how, use := range map[string]func(w *world, p *Partition, group string){
-		"join":   func(w *world, _ *Partition, group string) { w.join(group, "m", "t") },
-		"commit": func(w *world, p *Partition, group string) { _, _ = w.commitOffset(p, group, 0) },
-	} {
-		w := newWorld(t, Config{})
-		p := w.topic("t", 1).Partition(0)
-		for _, group := range []string{"plain", "team/search"} {
-			use(w, p, group)
-			w.commit()
-			restored := w.recovered(Config{}, w.checkpoint(), len(w.frames))
-			for i, e := range []*Engine{w.e, w.recovered(Config{}, nil, 0), restored} {
-				if got := e.WideNamesInUse(); got == ValidName(group) {
-					t.Errorf("after a %s of %q, engine %d says %v", how, group, i, got)
-				}
-			}
-		}
-	}
-}

@@ -228,10 +228,9 @@ func (m *model) stepPipeline() {
 	}
 	pg.To = pg.From + 1 + uint64(m.rng.IntN(4))
 	step.PipelineRead = pages(pg.PipelinePage)
-	g := m.w.e.Shard(p.Shard()).Steps().Progress(p, mp.id)
 	if mp.from == 0 || (len(all) > 0 && all[len(all)-1].journaled) || m.rng.IntN(10) == 0 {
 		m.journal(&step, &pg, all)
-	} else if m.rng.IntN(4) == 0 || len(g.Journal)+g.InFlight >= PipelineJournalMax {
+	} else if m.rng.IntN(4) == 0 {
 		pg.saved = true
 		step.HasState, step.State = true, []byte(mp.remembers(append(all, pg)))
 	}
@@ -243,7 +242,7 @@ func (m *model) stepPipeline() {
 		rows = append(rows, record.Record{Value: []byte(values[i])})
 	}
 	first := uint64(len(mp.into.assigned))
-	if err := m.w.e.Shard(p.Shard()).Steps().Add(b, p, &step, rows); err != wantErr {
+	if err := m.w.e.Shard(p.Shard()).Steps().addOfEitherKind(b, p, &step, rows); err != wantErr {
 		m.fail("step %+v: %v, want %v", step, err, wantErr)
 	}
 	if wantErr != nil {

@@ -36,16 +36,6 @@ func ValidGroup[T string | []byte](name T) bool {
 		utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }
 
-// WideNamesInUse reports whether the log has a group whose name is no ValidName. Any goroutine may ask.
-func (e *Engine) WideNamesInUse() bool { return e.wideNames.Load() }
-
-// noteGroupName is called with the name of every group that is applied or restored.
-func noteGroupName[T string | []byte](e *Engine, name T) {
-	if !e.wideNames.Load() && !ValidName(name) {
-		e.wideNames.Store(true)
-	}
-}
-
 // Offsets changes the committed offsets in a shard's partitions. The applied ones are in each Partition.
 type Offsets struct {
 	shard   *Shard
@@ -150,7 +140,6 @@ func (p *Partition) applyCommit(sec section) error {
 	case sec.Base > p.next.Load():
 		return fmt.Errorf("group %q committed offset %d above %d: %w", sec.Body, sec.Base, p.next.Load(), ErrDiverged)
 	}
-	noteGroupName(p.owner.engine, sec.Body)
 	g := p.group(sec.Body)
 	if !g.applied || sec.Base > g.committed {
 		p.beforeOffset(g, &sec)
@@ -221,7 +210,6 @@ func (p *Partition) applyReset(sec section) error {
 	case sec.Base > p.next.Load():
 		return fmt.Errorf("group %q reset to offset %d above %d: %w", sec.Body, sec.Base, p.next.Load(), ErrDiverged)
 	}
-	noteGroupName(p.owner.engine, sec.Body)
 	g := p.group(sec.Body)
 	p.beforeOffset(g, &sec)
 	g.applied = true

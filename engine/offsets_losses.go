@@ -17,7 +17,7 @@ import (
 // first term to the second. Rocket topics have no count: they are made to lose messages, and their floors are not
 // logged.
 //
-// The state is kept in writers, which earlier releases carry along without reading them.
+// The state is kept in writers.
 const (
 	// lostWriter, and a group's name: its position is the stored number, and its time that of Loss.TimeMs. Applying
 	// other sections changes it. The number is negative if the floor has passed gaps that are not the group's loss.
@@ -320,6 +320,3 @@ func (s *Shard) TakeLosses() []GroupIn {
 	s.losses = nil
 	return losses
 }
-
-// OmitLosses leaves the counts of losses out of the checkpoint, for a cluster with a member that knows no writers.
-func (c *Capture) OmitLosses() { c.omitsLosses = true }

@@ -55,15 +55,8 @@ func (p *Partition) applyMetadata(sec section) error {
 	if err := p.applyReset(sec); err != nil {
 		return err
 	}
-	p.setMetadata(p.group(sec.Body), d.Bytes(uint64(d.Len())))
+	p.group(sec.Body).metadata = string(d.Rest())
 	return nil
-}
-
-func (p *Partition) setMetadata(g *group, metadata []byte) {
-	g.metadata = string(metadata)
-	if !p.owner.engine.ConfigsInUse() { // all loops read that line of the cache
-		p.owner.engine.configsUsed.Store(true)
-	}
 }
 
 // appendMetadata encodes what was collected with the partitions, whose groups appendGroups has sorted. Numbers are
@@ -90,7 +83,7 @@ func restoreMetadata(e *Engine, d *codec.Reader) error {
 		case d.Failed():
 			return errShort
 		case p != nil && p.HasGroup(name):
-			p.setMetadata(p.group(name), metadata)
+			p.group(name).metadata = string(metadata)
 		case !e.catalogue.deleted(stream.Topic):
 			return fmt.Errorf("metadata of group %q, which has no offset in %v", name, stream)
 		}

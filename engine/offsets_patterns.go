@@ -138,12 +138,6 @@ func (x *patternIndex) add(d *Definition) {
 	}
 }
 
-// HasStoredPatterns reports whether any group has one. Any goroutine may ask.
-func (e *Engine) HasStoredPatterns() bool {
-	count, _ := e.Definitions().patternCounts()
-	return count > 0
-}
-
 // PatternGroups yields the groups that have stored patterns, in no particular order. Any goroutine may ask.
 func (e *Engine) PatternGroups(yield func(group string) bool) {
 	for group := range e.patternIndex().byGroup {

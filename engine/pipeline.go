@@ -107,7 +107,6 @@ type Pipelines struct {
 
 	positions     sync.Map     // pipeline id to *positionTable: written by its shard, for NeededFrom
 	positionBytes atomic.Int64 // the memory of these
-	journalsUsed  atomic.Bool  // see JournalsInUse
 }
 
 // Pipelines returns the list of pipelines, in order to change it. It must be called on the catalogue's shard.
@@ -285,7 +284,6 @@ func (ps *Pipelines) add(p *Pipeline) error {
 		return fmt.Errorf("pipeline %d %q after %d: %w", p.id, p.spec.Name, list.last, ErrPipelineExists)
 	}
 	ps.list.Store(list.with(p))
-	ps.noteJournalsInUse(p.spec.IsExtended())
 	return nil
 }
 

@@ -72,7 +72,6 @@ func restorePipelines(e *Engine, d *codec.Reader) error {
 		list = list.with(p)
 	}
 	list.last = last
-	ps.noteJournalsInUse(slices.ContainsFunc(list.all, func(p *Pipeline) bool { return p.spec.IsExtended() }))
 	ps.list.Store(list)
 	ps.asOf, ps.skipTo = asOf, asOf
 	return nil

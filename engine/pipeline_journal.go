@@ -41,16 +41,6 @@ func journalOf(pipeline uint32, into record.Stream) record.Stream {
 // IsJournal reports whether a stream is the journal of a pipeline.
 func IsJournal(s record.Stream) bool { return s.Topic >= journalTopics }
 
-// JournalsInUse reports whether the log is known to have a journaled step, an update of a pipeline or an extended
-// specification. Any goroutine may ask.
-func (e *Engine) JournalsInUse() bool { return e.pipelines.journalsUsed.Load() }
-
-func (ps *Pipelines) noteJournalsInUse(used bool) {
-	if used && !ps.journalsUsed.Load() { // all loops read that line of the cache
-		ps.journalsUsed.Store(true)
-	}
-}
-
 // HoldsState reports whether the log or a checkpoint keeps a state or journal records for a pipeline. Any goroutine may
 // ask.
 func (e *Engine) HoldsState(p *Pipeline) bool {
@@ -103,7 +93,7 @@ const (
 
 // BytesMax is the most that the step adds to a batch, without its rows.
 func (t *PipelineStep) BytesMax() int {
-	n := journaledHeadBytesMax + len(t.Pages)*journaledPageBytesMax + len(t.State)
+	n := journaledHeadBytesMax + len(t.Pages)*journaledPageBytesMax
 	for _, value := range t.Records {
 		n += record.RecordHeaderBytes + len(value)
 	}

@@ -111,18 +111,12 @@ func TestJournaledProgress(t *testing.T) {
 				t.Errorf("%s: %+v, want %+v", name, got, want)
 			}
 		}
-		if !e.JournalsInUse() {
-			t.Error("journals are not known to be in use")
-		}
 	}
 	old := w.e.Pipeline([]byte("old"))
 	w.journal(old, true, 0)
 	g := w.progress(old)
 	if g.State != nil || g.Journal != nil || w.e.HoldsState(old) || w.e.pipelines.states.Load() != 0 {
 		t.Errorf("a save has left %+v", g)
-	}
-	if samplePipelines(t, 1).e.JournalsInUse() {
-		t.Error("journals are in use without a journal")
 	}
 }
 

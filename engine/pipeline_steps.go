@@ -63,11 +63,13 @@ type PipelineStep struct {
 	Pipeline uint32
 	Number   uint64 // how many were before it
 	PipelineRead
-	Lost     uint64 // messages of the pages, or of those read again, that were not there any more
-	HasState bool
-	State    []byte // with HasState: what the query remembers after this step; may be empty
+	Lost uint64 // messages of the pages, or of those read again, that were not there any more
 
-	Journaled bool     // instead of HasState; it may have no pages, rows or records. The rest is only for such steps
+	// Earlier releases have logged steps without a journal. Add ignores these three.
+	Journaled bool // instead of HasState; it may have no pages, rows or records. The rest is only for such steps
+	HasState  bool
+	State     []byte // with HasState: what the query remembers after this step; may be empty
+
 	Records   [][]byte // values of records that are appended to the journal, in the same frame
 	RecordsMs uint64   // their timestamp
 	Saved     bool     // a save is complete: the positions after this step become Saved, and State and Journal go
@@ -91,9 +93,9 @@ type PipelineSummary struct {
 //
 //	state ── step ── step ── step ──> now
 //
-// A journaled pipeline has both in the records of its journal, of which the engine knows only the range. Any other has
-// them in State and Journal, in memory and in checkpoints. Either way a step's command may be dropped from the log once
-// two checkpoints cover it.
+// A journaled pipeline has both in the records of its journal, of which the engine knows only the range. One that only
+// earlier releases have run may have them in State and Journal, in memory and in checkpoints. Either way a step's
+// command may be dropped from the log once two checkpoints cover it.
 type PipelineProgress struct {
 	Steps     uint64
 	Rows      uint64 // written
@@ -197,7 +199,7 @@ type pipelineState struct {
 	// applied is without Positions and InFlight. State and the elements of Journal never change once they are there.
 	applied   PipelineProgress
 	positions *positionTable
-	pending   []loggedStep // without State and Records
+	pending   []loggedStep // without Records
 }
 
 // loggedStep is a step as its command has it, which only counts the rows and the records.
@@ -248,8 +250,7 @@ func (ss *Steps) Totals(p *Partition, pipeline uint32) PipelineProgress {
 
 // Add adds a step and its rows to b, which must have space for both: see BytesMax. Rows' sizes must be within the
 // limits of package record. Nothing is kept of step and rows. Errors, with nothing added: ErrNoPipeline; errStale when
-// the step does not follow; without a journal, ErrPipelineState when the query remembers too much, and
-// errPipelineJournal when this step must say what.
+// the step does not follow.
 func (ss *Steps) Add(b *record.Batch, p *Partition, step *PipelineStep, rows []record.Record) error {
 	ss.shard.mustOwnSealed(p)
 	pipe := ss.shard.engine.PipelineByID(step.Pipeline)
@@ -258,50 +259,25 @@ func (ss *Steps) Add(b *record.Batch, p *Partition, step *PipelineStep, rows []r
 		return ErrNoPipeline
 	case pipe.spec.Into != p.stream:
 		panic("bug: pipeline step writes to the wrong partition")
-	case !pipe.spec.allows(step) || len(step.Pages) > PipelinePagesMax:
+	case !pipe.spec.reads(step.Pages) || len(step.Pages) > PipelinePagesMax:
 		panic("bug: pipeline step reads something other than its inputs")
 	}
 	st := ss.stateOf(p, step.Pipeline)
 	first := st.ahead(st.pending).JournalNext
 	logged := loggedStep{*step, uint32(len(rows)), Range{first, first + uint64(len(step.Records))}}
-	if err := st.admits(&pipe.spec, &logged); err != nil {
-		return err
+	logged.Journaled = true
+	if !st.follows(&pipe.spec, st.pending, &logged) {
+		return errStale
 	}
 	for i := range rows {
 		b.AppendRecord(p.stream, p.assigned, &rows[i])
 		p.assigned++
 	}
-	if step.Journaled {
-		logged.writeJournaled(b, pipe)
-	} else {
-		b.AppendCommand(record.SectionPipelineStep, p.stream, step.Number, step.appendTo(nil, len(rows)))
-	}
-	logged.State, logged.Records = nil, nil
+	logged.writeJournaled(b, pipe)
+	logged.Records = nil
 	logged.Pages = slices.Clone(step.Pages)
 	st.pending = append(st.pending, logged)
 	ss.pipelines[step.Pipeline] = st
-	return nil
-}
-
-// admits reports whether a step may be next.
-func (st *pipelineState) admits(spec *PipelineSpec, step *loggedStep) error {
-	journal := len(st.applied.Journal)
-	for i := range st.pending {
-		journal++
-		if st.pending[i].HasState {
-			journal = 0
-		}
-	}
-	states := st.partition.owner.engine.pipelines.states.Load()
-	switch {
-	case !st.follows(spec, st.pending, step):
-		return errStale
-	case step.Journaled:
-	case !step.HasState && journal >= PipelineJournalMax:
-		return errPipelineJournal
-	case len(step.State) > PipelineStateMax, states+int64(len(step.State)-len(st.applied.State)) > pipelineStatesMax:
-		return ErrPipelineState
-	}
 	return nil
 }
 
@@ -403,7 +379,6 @@ func (ss *Steps) publish(id uint32, st *pipelineState) {
 		ps.positions.Store(id, t)
 	}
 	ps.positionBytes.Add(t.growth())
-	ps.noteJournalsInUse(g.Journaled)
 }
 
 // rollback takes the steps in flight back.
@@ -437,27 +412,7 @@ func (st *pipelineState) dead(list *pipelineList, id uint32) bool {
 	return list.deleted(id) || st.partition.DeletedAt() != 0
 }
 
-const (
-	stepHeadBytes = 24 // a step without pages and state
-	stepPageBytes = 24
-)
-
-// appendTo encodes a step as docs/FORMAT.md specifies.
-func (t *PipelineStep) appendTo(dst []byte, rows int) []byte {
-	le := binary.LittleEndian
-	dst = slices.Grow(dst, stepHeadBytes+len(t.Pages)*stepPageBytes+len(t.State))
-	dst = le.AppendUint32(dst, t.Pipeline)
-	dst = le.AppendUint32(dst, t.Schemas)
-	dst = le.AppendUint64(dst, t.Lost)
-	dst = le.AppendUint32(dst, uint32(rows))
-	dst = le.AppendUint16(dst, uint16(len(t.Pages)))
-	has := byte(0)
-	if t.HasState {
-		has = 1
-	}
-	dst = appendPages(append(dst, has, 0), t.Pages)
-	return append(dst, t.State...)
-}
+const stepPageBytes = 24
 
 func appendPages(dst []byte, pages []PipelinePage) []byte {
 	le := binary.LittleEndian

@@ -39,7 +39,7 @@ func (w *world) step(p *Pipeline, step PipelineStep, rows ...string) error {
 	for _, row := range rows {
 		list = append(list, record.Record{Value: []byte(row), TimeMs: 5, HasKey: true, Key: []byte("k")})
 	}
-	return at.owner.Steps().Add(w.open[at.Shard()], at, &step, list)
+	return at.owner.Steps().addOfEitherKind(w.open[at.Shard()], at, &step, list)
 }
 
 func (w *world) progress(p *Pipeline) PipelineProgress {
@@ -155,31 +155,6 @@ func TestStepsThatAreRefused(t *testing.T) {
 	w := newWorld(t, Config{Shards: 2})
 	from, to := w.topic("from", 1), w.topic("to", 2)
 	p := w.pipe("p", from, to)
-	err := w.step(p, PipelineStep{PipelineRead: page(0, 0, 1), HasState: true, State: make([]byte, PipelineStateMax+1)})
-	if err != ErrPipelineState {
-		t.Fatal(err)
-	}
-	for i := range uint64(PipelineJournalMax) {
-		if err := w.step(p, PipelineStep{Number: i, PipelineRead: page(0, i, i+1)}); err != nil {
-			t.Fatal(err)
-		}
-		if i%10 == 0 {
-			w.commit()
-		}
-	}
-	next := PipelineStep{Number: PipelineJournalMax, PipelineRead: page(0, PipelineJournalMax, PipelineJournalMax+1)}
-	if err := w.step(p, next); err != errPipelineJournal {
-		t.Fatal(err)
-	}
-	next.HasState = true
-	if err := w.step(p, next); err != nil {
-		t.Fatal(err)
-	}
-	next = PipelineStep{Number: next.Number + 1, PipelineRead: page(0, next.Pages[0].To, next.Pages[0].To+1)}
-	if err := w.step(p, next); err != nil {
-		t.Fatal("behind a state in flight:", err)
-	}
-	w.commit()
 	if _, err := w.coordinator().Pipelines().Delete(w.opener(), []byte("p")); err != nil {
 		t.Fatal(err)
 	}
@@ -201,34 +176,6 @@ func TestStepsThatAreRefused(t *testing.T) {
 		},
 	} {
 		testkit.MustPanic(t, name, f)
-	}
-}
-
-func TestStatesTogetherAreBounded(t *testing.T) {
-	w := newWorld(t, Config{})
-	from, to := w.topic("from", 1), w.topic("to", 1)
-	a, b := w.pipe("a", from, to), w.pipe("b", from, to)
-	w.e.pipelines.states.Store(pipelineStatesMax - 10)
-	err := w.step(a, PipelineStep{PipelineRead: page(0, 0, 1), HasState: true, State: make([]byte, 10)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	w.commit()
-	if err := w.step(b,
-		PipelineStep{PipelineRead: page(0, 0, 1), HasState: true, State: make([]byte, 1)}); err != ErrPipelineState {
-		t.Fatal(err)
-	}
-	if err := w.step(a,
-		PipelineStep{Number: 1, PipelineRead: page(0, 1, 2), HasState: true, State: make([]byte, 10)}); err != nil {
-		t.Fatal("one that replaces another:", err)
-	}
-	w.commit()
-	if _, err := w.coordinator().Pipelines().Delete(w.opener(), []byte("a")); err != nil {
-		t.Fatal(err)
-	}
-	w.commit()
-	if n := w.e.pipelines.states.Load(); n != pipelineStatesMax-10 {
-		t.Fatal("after a deletion", n)
 	}
 }
 
@@ -637,7 +584,7 @@ func TestPipelineCommandsThatDoNotFollow(t *testing.T) {
 		"step: source": {
 			record.SectionPipelineStep, into, 1, step(func(s *PipelineStep) { s.Pages[0].Source = 1 }),
 		},
-		"step: short":        {record.SectionPipelineStep, into, 1, goodStep[:stepHeadBytes-1]},
+		"step: short":        {record.SectionPipelineStep, into, 1, goodStep[:23]},
 		"step: state":        {record.SectionPipelineStep, into, 1, append(bytes.Clone(goodStep), 0)},
 		"step: has 2 states": {record.SectionPipelineStep, into, 1, with(goodStep, 22, 2)},
 		"step: reserved":     {record.SectionPipelineStep, into, 1, with(goodStep, 23, 1)},

@@ -105,7 +105,6 @@ func (e *Engine) applyPipelineUpdate(sec section) error {
 		return fmt.Errorf("update pipeline %d: %w: %w", p.id, err, ErrDiverged)
 	}
 	ps.list.Store(list.replacing(old, p))
-	ps.noteJournalsInUse(true)
 	ps.asOf = sec.index
 	ps.pending.bytes -= ps.pending.updating[p.spec.Name].bytes
 	delete(ps.pending.updating, p.spec.Name)

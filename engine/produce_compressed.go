@@ -30,12 +30,6 @@ const (
 // CompressedInUse reports whether the log has ever had a compressed section. Any goroutine may ask.
 func (e *Engine) CompressedInUse() bool { return e.compressedUsed.Load() }
 
-// Unused reports that the log has never had a topic, a key, a durable stream or a definition. No loop may be
-// applying a frame.
-func (e *Engine) Unused() bool {
-	return e.catalogue.topics().last == 0 && e.KVBytes() == 0 && e.StreamsEnd() == 0 && e.Definitions() == nil
-}
-
 // AddCompressed takes the place of all calls of Add, in a sealed topic. Its Idem is not looked at.
 func (m *BatchProduce) AddCompressed(c record.Compressed) {
 	if !m.shard.engine.CompressedInUse() {

@@ -8,7 +8,6 @@ import (
 	"iter"
 	"maps"
 	"slices"
-	"sync/atomic"
 
 	"ayder/internal/codec"
 	"ayder/internal/record"
@@ -96,17 +95,6 @@ type pendingProducer struct {
 // producers is what a shard knows of idempotent producers, besides the tables of its partitions.
 type producers struct {
 	pending map[producerKey]pendingProducer
-	used    atomic.Bool // a section was applied; all loops read it
-}
-
-// ProducersInUse reports whether the log has sections about producers. Any goroutine may ask.
-func (e *Engine) ProducersInUse() bool {
-	return slices.ContainsFunc(e.shards, func(s *Shard) bool { return s.producers.used.Load() })
-}
-
-// MarkProducers has ProducersInUse become true, with a command in b.
-func (p *Partition) MarkProducers(b *record.Batch) {
-	b.AppendCommand(record.SectionProducer, p.stream, 0, nil)
 }
 
 // CheckSequence reports whether a batch may be appended, or is a duplicate. Errors: ErrSequence, ErrNoProducer,
@@ -213,7 +201,6 @@ func (r *producer) add(q Sequence, offset uint64) {
 func (p *Partition) producerTable() *producerTable {
 	if p.producers == nil {
 		p.producers = &producerTable{}
-		p.owner.producers.used.Store(true)
 	}
 	return p.producers
 }

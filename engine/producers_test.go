@@ -48,7 +48,7 @@ func sampleProducers(t testing.TB, shards int) *world {
 	w.commit()
 	w.wantSequenced(a.Partition(0), Sequence{4, 3, 0, 1}, 14, false)
 	w.wantSequenced(a.Partition(1), Sequence{4, 0, 0, 1}, 0, false)
-	a.Partition(2).MarkProducers(w.open[a.Partition(2).Shard()])
+	w.open[a.Partition(2).Shard()].AppendCommand(record.SectionProducer, a.Partition(2).stream, 0, nil) // an old mark
 	w.commit()
 	w.drop("gone")
 	return w
@@ -70,18 +70,12 @@ func TestProducersSurviveRecovery(t *testing.T) {
 		}
 		wantRefused(t, p, Sequence{9, 0, 4, 2}, ErrSequence)
 		wantRefused(t, p, Sequence{9, 0, 15, 1}, nil)
-		if !e.ProducersInUse() {
-			t.Error("producers are not in use")
-		}
 	}
 }
 
 func TestSequences(t *testing.T) {
 	w := newWorld(t, Config{})
 	p := w.topic("a", 1).Partition(0)
-	if w.e.ProducersInUse() {
-		t.Fatal("producers are in use before the first")
-	}
 	wantRefused(t, p, Sequence{1, 0, 3, 1}, ErrNoProducer)
 	w.wantSequenced(p, Sequence{1, 0, 0, 3}, 0, false)
 	if dup, _ := w.sequenced(p, Sequence{1, 0, 0, 3}); !dup.Duplicate || dup.Pending == nil {

@@ -1,7 +1,5 @@
 package engine
 
-import "slices"
-
 // The dead-letter topic may belong to another shard, so no single frame can move a message there. A move takes three:
 //
 //  1. BeginMove notes where that topic ends.
@@ -44,18 +42,11 @@ func (d *Dispatcher) OpenMove() (QueueRef, bool) {
 	return b, b != QueueRef{} && d.engine().Partition(b.Stream) != nil
 }
 
-// BeginMove opens a move in p, unless one is open. allFlag says that every node sets record.FlagLetter. A foreign span
-// proves that too, because 0.2.0 cannot apply one; until then a node may go back to that version at any time. flagged
-// reports whether the move's letters can be known by the flag.
-func (d *Dispatcher) BeginMove(p *Partition, allFlag bool) (from QueueRef, flagged bool) {
-	c := queueChange{kind: changeMove, ref: QueueRef{p.stream, p.Next()}}
-	if allFlag || slices.ContainsFunc(d.state.dead, func(l lane) bool { return len(l.foreign) > 0 }) {
-		c.n = 1
-	}
-	if from, open := d.OpenMove(); !open {
-		d.change(c)
-	} else if d.state.flagged && c.n == 0 {
-		d.change(queueChange{kind: changeMove, ref: from})
+// BeginMove opens a move in p, unless one is open. flagged reports whether the move's letters can be known by
+// record.FlagLetter, which is false only for one that an early release has left open.
+func (d *Dispatcher) BeginMove(p *Partition) (from QueueRef, flagged bool) {
+	if _, open := d.OpenMove(); !open {
+		d.change(queueChange{kind: changeMove, ref: QueueRef{p.stream, p.Next()}, n: 1})
 	}
 	return d.state.move, d.state.flagged
 }

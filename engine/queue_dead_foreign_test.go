@@ -7,11 +7,22 @@ import (
 	"ayder/test/testkit"
 )
 
+// beginUnflaggedMove is BeginMove as 0.2.0 logged it.
+func (d *Dispatcher) beginUnflaggedMove(p *Partition) {
+	d.change(queueChange{kind: changeMove, ref: QueueRef{p.stream, p.Next()}})
+}
+
 // bury moves the group's next message to a dead-letter topic, behind so many messages of others.
 func (w *world) bury(q *Queue, dead *Partition, others int, allFlag bool) {
 	r, _ := w.take(q, "", 0)
 	w.applyVerdict(q, r, Verdict{Kind: Reject})
-	w.decide(q, func(d *Dispatcher) { d.BeginMove(dead, allFlag) })
+	w.decide(q, func(d *Dispatcher) {
+		if allFlag {
+			d.BeginMove(dead)
+		} else {
+			d.beginUnflaggedMove(dead)
+		}
+	})
 	for range others + 1 {
 		w.produce(dead, "v", "")
 	}
@@ -25,7 +36,7 @@ func sampleForeign(t testing.TB) (*world, *Queue, *Partition) {
 	w.bury(q, dead, 0, false)
 	w.bury(q, dead, 2, false)
 	w.bury(q, dead, 3, true)
-	w.bury(q, dead, 2, false)
+	w.bury(q, dead, 2, true)
 	w.commit()
 	return w, q, dead
 }
@@ -126,7 +137,7 @@ func TestFirstSpanWaitsForAMemberThatWasRolledBack(t *testing.T) {
 	dead, q := w.topic("dead", 1).Partition(0), w.queueOf("t", 3, nil)
 	w.bury(q, dead, 0, true)
 	w.bury(q, dead, 1, false)
-	w.decide(q, func(d *Dispatcher) { d.BeginMove(dead, true) })
+	w.decide(q, func(d *Dispatcher) { d.BeginMove(dead) })
 	w.bury(q, dead, 1, false)
 	w.commit()
 	if spans := q.state.dead[0].foreign; len(spans) > 0 {

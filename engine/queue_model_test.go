@@ -275,7 +275,7 @@ func (m *queueModel) move() {
 	p := m.e.Topic([]byte("dead")).Partition(0)
 	var letters []Receipt
 	m.decide(m.queue(), func(d *Dispatcher) {
-		d.BeginMove(p, true)
+		d.BeginMove(p)
 		for _, exhausted := range d.Exhausted(1 + m.random.IntN(4)) {
 			line := m.ahead.find(exhausted.QueueRef)
 			if line.state != refExhausted || line.attempts != exhausted.Attempts || exhausted.Reason == "" {

@@ -30,7 +30,7 @@ func TestLetterOfAnotherGroupIsSkippedAfterACut(t *testing.T) {
 	for range 2 {
 		r, _ := w.take(q, "", 0)
 		w.applyVerdict(q, r, Verdict{Kind: Reject})
-		w.decide(q, func(d *Dispatcher) { d.BeginMove(dead, false) })
+		w.decide(q, func(d *Dispatcher) { d.beginUnflaggedMove(dead) })
 		w.produce(dead, "own", "")
 		w.produce(dead, "another group's", "")
 		w.commit()
@@ -88,7 +88,7 @@ func TestRedriveAfterACutHasFinishedALane(t *testing.T) {
 	q := w.queueOf("t", 2, nil)
 	move := func(r Receipt, dead *Partition) {
 		w.applyVerdict(q, r, Verdict{Kind: Reject})
-		w.decide(q, func(d *Dispatcher) { d.BeginMove(dead, false) })
+		w.decide(q, func(d *Dispatcher) { d.beginUnflaggedMove(dead) })
 		w.produce(dead, "v", "")
 		w.commit()
 		w.decide(q, func(d *Dispatcher) { d.EndMove([]Receipt{r}, 0, 1) })

@@ -59,7 +59,7 @@ func sampleQueues(t testing.TB) *world {
 		receipts = append(receipts, r)
 	}
 	for _, r := range receipts[3:5] {
-		w.decide(q, func(d *Dispatcher) { d.Redrive(); d.BeginMove(dead, false) })
+		w.decide(q, func(d *Dispatcher) { d.Redrive(); d.beginUnflaggedMove(dead) })
 		w.produce(dead, "v", "")
 		w.commit()
 		w.decide(q, func(d *Dispatcher) { d.EndMove([]Receipt{r}, dead.Next()-1, dead.Next()) })
@@ -73,7 +73,7 @@ func sampleQueues(t testing.TB) *world {
 		for _, ref := range d.Gone(10) {
 			d.Drop(ref)
 		}
-		d.BeginMove(dead, false)
+		d.beginUnflaggedMove(dead)
 	})
 	w.commit()
 	if want := (QueueTotals{Delivered: 6, Acked: 1, Dead: 2, Expired: 2}); q.state.Totals != want {

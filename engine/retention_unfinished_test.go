@@ -112,7 +112,7 @@ func TestDeadLettersStayUntilTheirGroupHasFinishedThem(t *testing.T) {
 	w.retention(onlyUnfinished("t", true))
 	r, _ := w.take(q, "", 0)
 	w.applyVerdict(q, r, Verdict{Kind: Reject})
-	w.decide(q, func(d *Dispatcher) { d.BeginMove(watcher.host, true) })
+	w.decide(q, func(d *Dispatcher) { d.BeginMove(watcher.host) })
 	w.many(watcher.host, "", "letter", "other")
 	w.finishAll(watcher)
 	w.floorsAre("an open move", "dead", 2)

@@ -128,7 +128,7 @@ func (e *Engine) storedCall(stream record.Stream, key []byte, h dedupe.Hash) (Ap
 }
 
 // putCall remembers a key of a section in its session, and reports whether it has. Without the flag, a call stays an
-// ordinary key, as in a cluster with an older member. Its retry must be refused once a limit may have dropped it.
+// ordinary key, as earlier releases have logged some. Its retry must be refused once a limit may have dropped it.
 func (e *Engine) putCall(key []byte, flagged bool, k dedupe.Entry, sec *section) bool {
 	if !flagged {
 		if IsCall(key) {

@@ -237,18 +237,11 @@ func TestACallOfAKnownSessionAllocatesNothing(t *testing.T) {
 	}
 }
 
-// Earlier releases read the extension as they read writers.
-func TestOptionalExtensionIsAWriterWithoutAPosition(t *testing.T) {
+func TestOptionalExtensionMayBeAWriterWithoutAPosition(t *testing.T) {
 	w := newWorld(t, Config{})
-	w.topic("t", 1)
 	body := bytes.Repeat([]byte("x"), 300)
-	encode := func(dst []byte) []byte { return append(dst, body...) }
-	d := codec.NewReader(w.coordinator().Capture().appendExtension(nil, optionalTagMin+9, encode))
-	tag, content := d.Uint32(), d.Bytes(d.Uint64())
-	older := codec.NewReader(content)
-	if err := restoreWriters(w.e, &older); tag != writersTag || err != nil || partitionT(w.e).WriterCount() != 0 {
-		t.Errorf("as extension %d: %v", tag, err)
-	}
+	name := append(binary.LittleEndian.AppendUint32(nil, optionalTagMin+9), body...)
+	tag, content := uint32(writersTag), appendPrefixed([]byte(wrapperStart), string(name), "")
 	if inner, got := unwrapExtension(tag, content); inner != optionalTagMin+9 || !bytes.Equal(got, body) {
 		t.Errorf("unwrapped as %d %q", inner, got)
 	}

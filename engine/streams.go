@@ -188,9 +188,6 @@ func (s *Shard) Streams() *Streams {
 // OwnsStreams reports whether the durable streams are this shard's.
 func (s *Shard) OwnsStreams() bool { return s.engine.streams.owner == s }
 
-// Used reports whether the log has ever had a durable stream.
-func (st *Streams) Used() bool { return st.next > 0 }
-
 // Get finds a durable stream among what was applied; nil if there is none.
 func (st *Streams) Get(path []byte) *DurableStream { return st.table.get(path) }
 

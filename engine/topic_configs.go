@@ -48,9 +48,6 @@ func (c Configs) All(yield func(name, value string) bool) {
 // Configs is the topic's.
 func (t *Topic) Configs() Configs { return t.spec.Configs }
 
-// ConfigsInUse reports whether the log has configs or the metadata of a commit. Any goroutine may ask.
-func (e *Engine) ConfigsInUse() bool { return e.configsUsed.Load() }
-
 // Configuring returns a batch in flight that changes the configs or the compaction of t, or nil.
 func (c *Catalogue) Configuring(t *Topic) *record.Batch {
 	if b := c.pending.configuring[t.id]; b != nil {
@@ -79,7 +76,6 @@ func (e *Engine) applyConfigs(sec section) error {
 
 // setConfigs replaces them all. So a replay may repeat commands, and after a repair none depends on a lost one.
 func (e *Engine) setConfigs(id uint32, configs []byte) error {
-	e.configsUsed.Store(true)
 	t := e.catalogue.get(id)
 	switch {
 	case t == nil && e.catalogue.deleted(id):

@@ -158,9 +158,6 @@ func (s *Shard) dropDeletedWriters() {
 func (c *Capture) appendWriters(dst []byte) []byte {
 	for p := range c.eachPartition {
 		for w := range p.writers.All {
-			if c.omitsLosses && w.isOfLosses() {
-				continue
-			}
 			dst = appendUvarints(dst, uint64(p.stream.Topic), uint64(p.stream.Partition), w.TimeMs)
 			dst = appendPrefixed(dst, w.Name, w.Position)
 		}

@@ -14,17 +14,17 @@ import (
 // call is a request that is served on a goroutine.
 type call struct {
 	*broker.Call
-	server    *Server
-	timings   slow.Request
-	client    string // the id that the client gives itself
-	address   string // the client's host:port; empty if an older follower has forwarded the request
-	host      string
-	listener  listener
-	code      int16  // the first error in its response
-	release   func() // gives back the request's share of the budget for uploads
-	term      uint64 // the coordinator's, as of checkCoordinator
-	dropped   bool   // configs or metadata were left out, because a node could not store them
-	uncertain bool   // it may or may not have changed something, and a refusal would say that it has not
+	server   *Server
+	timings  slow.Request
+	client   string // the id that the client gives itself
+	address  string // the client's host:port; empty if an older follower has forwarded the request
+	host     string
+	listener listener
+	code     int16  // the first error in its response
+	release  func() // gives back the request's share of the budget for uploads
+	term     uint64 // the coordinator's, as of checkCoordinator
+
+	uncertain bool // it may or may not have changed something, and a refusal would say that it has not
 }
 
 // laneKey names a kind of request. Metadata for all topics is a kind of its own, so no producer queues behind it.

@@ -255,7 +255,7 @@ func (a *alteration) applyTo(v values) (values, error) {
 }
 
 // configure gives spec the compaction and the configs that a asks for. It may run on a loop.
-func (c *call) configure(spec *engine.TopicSpec, a *alteration, nodes int) error {
+func (a *alteration) configure(spec *engine.TopicSpec) error {
 	if a.err != nil || (len(a.edits) == 0 && !a.replace) {
 		return a.err
 	}
@@ -267,22 +267,5 @@ func (c *call) configure(spec *engine.TopicSpec, a *alteration, nodes int) error
 	if err := spec.Compaction.Validate(spec.Mode); err != nil {
 		return refuse(invalidConfig, "%v", err)
 	}
-	err = c.server.broker.RequireConfigs()
-	if err == nil || len(v) == 0 {
-		return nil
-	}
-	switch r := rulesOf(spec.Configs); {
-	case spec.Compaction.On || r.limitTimes(): // 0.2.0 refuses these too, and ignores the others
-		return err
-	case r.disks > int64(nodes/2+1) && !c.server.broker.MemberLacksConfigs():
-		return err // A node is only silent. Writes would be less safe than the client thinks, also once it is back.
-	}
-	spec.Configs, c.dropped = "", true
 	return nil
-}
-
-// warnOfDrop says that what 0.2.0 would have ignored was not stored.
-func (c *call) warnOfDrop(what string) {
-	s := c.server
-	s.refusals.Log(s.options.Logger, "Kafka "+what+" not stored", c.host, what, "not every node has been upgraded")
 }

@@ -195,12 +195,7 @@ func (c *call) alter(r resource, a *alteration, validateOnly bool) error {
 	if err = cmp.Or(err, a.err); err != nil {
 		return err
 	}
-	nodes := len(c.cluster().replicas)
-	err = c.ConfigureTopic(r.name, validateOnly, func(spec *engine.TopicSpec) (engine.RetentionUpdate, error) {
-		return a.retention, c.configure(spec, a, nodes)
+	return c.ConfigureTopic(r.name, validateOnly, func(spec *engine.TopicSpec) (engine.RetentionUpdate, error) {
+		return a.retention, a.configure(spec)
 	})
-	if err == nil && c.dropped && !validateOnly {
-		c.warnOfDrop("topic configs")
-	}
-	return err
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,7 +17,6 @@ import (
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 	"ayder/test/testkit/cluster"
-	"ayder/test/testkit/proc"
 )
 
 const (
@@ -353,46 +351,6 @@ func TestATrialOfCompactionMeetsItsConflicts(t *testing.T) {
 	want(t, "a trial", try(), 0)
 	s.Connect(t).MustDo(t, "PUT", "/broker/queues/t/g", "{}")
 	want(t, "a trial with a queue group", try(), invalidConfig)
-}
-
-// What 0.2.0 accepted keeps working, and the log gets nothing that it could not apply.
-func TestConfigsAndMetadataBesideAnOldRelease(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds two programs")
-	}
-	older := proc.V02.Binary(t)
-	t.Parallel()
-	c := cluster.Prepare(t, 3, proc.Options{Args: []string{patient}})
-	old := c.Nodes[2]
-	old.Options.Bin = older
-	addr := listen(t, &c.Nodes[0].Options.Args, "--kafka-listen")
-	c.Start(c.Nodes...)
-	testkit.Eventually(t, "the first node leads", func() bool { return c.Leader() == c.Nodes[0] })
-	p := dial(t, addr)
-	want(t, "creation", p.createWith("t", "cleanup.policy=delete", "min.insync.replicas=3", "retention.ms=-1"), 0)
-	want(t, "a change", p.alter("t", "segment.ms=5", "retention.bytes=-1"), 0)
-	want(t, "compaction", p.alter("t", "cleanup.policy=compact"), notEnoughReplicas)
-	want(t, "configs", p.configs("t"), "retention.bytes=-1 retention.ms=-1")
-	p.wantOffset("a write", values("a", "b"), 0)
-	want(t, "a commit", p.commitWith("g", 2, strings.Repeat("m", 5000)), 0)
-	want(t, "a commit that goes back", p.commitWith("g", 1, "note"), 0)
-	want(t, "what is stored", p.committed("g"), "1:")
-	want(t, "a name that 0.2.0 cannot read is taken", p.commitWith("a b", 1, "") == 0, false)
-	want(t, "a commit", p.commitWith("h", 1, ""), 0)
-	want(t, "its deletion", p.deleteOffset("h"), [2]int16{})
-	p.wantOffset("the last write", values("c"), 2)
-	c.WaitLog(c.Nodes[0], "Kafka topic configs not stored")
-	c.WaitLog(c.Nodes[0], "Kafka commit metadata not stored")
-	c.Holds(old, "t", 0, 3)
-
-	c.Stop(old)
-	testkit.Must(t, old.Options.CheckData())
-	old.Options.Bin = proc.Binary(t)
-	c.Begin(old)
-	testkit.Eventually(t, "both are stored after the upgrade", func() bool {
-		return p.alter("t", "segment.ms=5") == 0 && p.commitWith("a b", 1, "note") == 0 &&
-			slices.Contains(strings.Fields(p.configs("t")), "segment.ms=5") && p.committed("a b") == "1:note"
-	})
 }
 
 func TestConfigsLeaveRetainAlone(t *testing.T) {

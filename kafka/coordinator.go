@@ -4,7 +4,6 @@ import (
 	"crypto/rand"
 	mathrand "math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,8 +29,6 @@ var (
 // leaves the waiting to the request's goroutine.
 type coordinator struct {
 	engine         *engine.Engine
-	mayLog         func() bool // see Broker.KeepsKafkaGroups
-	hasOldNode     func() bool // see Broker.MemberLacksConsumers
 	countExpired   func(members int)
 	ownCall        func() (log groupLog, cancel func())
 	joinDelay      time.Duration // for which a new group waits for more members
@@ -49,14 +46,10 @@ type coordinator struct {
 	count       int                 // of groups
 	bytes       int                 // that members and assignments take
 	term        uint64              // how often the groups were forgotten
-	termTag     string              // in the ids of the members that have joined in this term
-	termBegan   time.Time
 	leading     bool
-	persistent  bool // the groups are kept in the log
 	watching    bool // a check of the deadlines is due
 	saving      bool // saveInBackground is at work
 	closed      bool
-	graceUntil  time.Time // see checkCommit
 
 	expelled map[string]time.Time // by group: when a member last committed across a restore in this term
 }
@@ -166,7 +159,7 @@ func (co *coordinator) admit(g *group, m, former *member, version int16) error {
 	case m.id != "":
 		return nil
 	}
-	m.id = m.client.id + co.termTag + rand.Text()[termTagChars:]
+	m.id = m.client.id + "-" + rand.Text()
 	if version < idFirst || m.instance != nil {
 		return nil
 	}
@@ -277,20 +270,13 @@ func (co *coordinator) heartbeat(name string, who identity, generation int32) er
 
 // checkCommit checks whether who may commit offsets in topics, which are sorted. A non-member may, while the groups
 // that it would join have no members.
-//
-// If the previous leader did not log its members, so may they, until the group has re-formed. Nobody else has their
-// partitions, and they would otherwise reprocess everything since the failover.
 func (co *coordinator) checkCommit(name string, who identity, generation int32, topics []string) error {
 	if !co.leading {
 		return broker.ErrNotLeader
 	}
 	overlapping := co.overlappingGroups(name, who.tenant, co.groupOf(name, who, false), topics)
-	formed := func(g *group) bool { return g.generation > 0 }
 	switch {
 	case generation < 0 && len(overlapping) == 1 && len(overlapping[0].members) == 0:
-		return nil
-	case generation > 0 && time.Now().Before(co.graceUntil) && !strings.Contains(who.id, co.termTag) &&
-		!slices.ContainsFunc(overlapping, formed):
 		return nil
 	case len(overlapping) > 1:
 		return errUnknownMember

@@ -28,16 +28,11 @@ const (
 )
 
 var (
-	errFencedEpoch = refuse(fencedMemberEpoch, "the member has missed a change: it must give up all and join again")
-	errStaleEpoch  = refuse(staleMemberEpoch, "the member has another epoch now")
-	errUnreleased  = refuse(unreleasedInstanceID, "another member has this instance id, and has not left")
-	errNotLogged   = refuse(coordinatorNotAvailable, "the group cannot be stored until every node has been heard from")
-	errLogBehind   = refuse(coordinatorNotAvailable, "the log has not taken the group's earlier changes")
-	errOldCommit   = refuse(unsupportedVersion, "a member with group.protocol=consumer must commit in version 9")
-	errOldNode     = refuse(unsupportedVersion,
-		"group.protocol=consumer needs every node upgraded: until then, use group.protocol=classic")
-	errSilentNode = refuse(unsupportedVersion, "group.protocol=consumer needs to know every node's release, "+
-		"and one is silent: start or remove it, or use group.protocol=classic")
+	errFencedEpoch  = refuse(fencedMemberEpoch, "the member has missed a change: it must give up all and join again")
+	errStaleEpoch   = refuse(staleMemberEpoch, "the member has another epoch now")
+	errUnreleased   = refuse(unreleasedInstanceID, "another member has this instance id, and has not left")
+	errLogBehind    = refuse(coordinatorNotAvailable, "the log has not taken the group's earlier changes")
+	errOldCommit    = refuse(unsupportedVersion, "a member with group.protocol=consumer must commit in version 9")
 	errClassicGroup = refuse(inconsistentGroupProtocol,
 		"the group has members with group.protocol=classic: stop them all before you change the protocol")
 	errConsumerGroup = refuse(inconsistentGroupProtocol,
@@ -212,7 +207,6 @@ func isFullRequest(req *kmsg.ConsumerGroupHeartbeatRequest) bool {
 
 // checkConsumer returns the member that a heartbeat is from. For a join, that is the member it replaces, if any.
 func (co *coordinator) checkConsumer(req *kmsg.ConsumerGroupHeartbeatRequest, who identity) (*group, *member, error) {
-	co.startLogging()
 	g, m := co.consumerOf(req.Group, who)
 	switch epoch := req.MemberEpoch; {
 	case !co.leading:
@@ -233,12 +227,6 @@ func (co *coordinator) checkConsumer(req *kmsg.ConsumerGroupHeartbeatRequest, wh
 func (co *coordinator) checkConsumerJoin(name string, who identity, g *group, m *member) (*group, *member, error) {
 	current, withSameID := co.consumerOf(name, identity{who.id, nil, who.tenant})
 	switch {
-	case !co.persistent && co.hasOldNode():
-		return nil, nil, errOldNode
-	case !co.persistent && time.Since(co.termBegan) < silentNodeFor:
-		return nil, nil, errNotLogged
-	case !co.persistent: // Clients would retry that for ever, and without a word.
-		return nil, nil, errSilentNode
 	case m == nil:
 		return current, withSameID, nil
 	case m != withSameID && (!m.leftTemporarily || withSameID != nil):
@@ -281,7 +269,6 @@ func (co *coordinator) subscribe(
 	if g.isClassic() {
 		g.assignments, g.protocolType = newAssignmentState(), ""
 		clear(g.pendingMembers)
-		co.graceUntil = time.Time{} // A consumer's id does not show its term, so one that is expelled could commit.
 	}
 	for _, other := range overlapping[1:] {
 		co.mergeGroups(g, other, now)
@@ -353,8 +340,6 @@ func (co *coordinator) admitConsumer(
 		members++
 	}
 	switch {
-	case overlapping[0].isClassic() && co.hasOldNode():
-		return errOldNode
 	case m.loggedBytes(m.assignment) > co.memberBytesMax:
 		return errMemberSize
 	case members > groupMembersMax || !co.withinLimits(m.prefix, addedGroups, addedBytes):

@@ -38,7 +38,7 @@ type testConsumer struct {
 
 func newConsumerScene(t *testing.T, topics map[string]uint32) *consumerScene {
 	s := &consumerScene{lastingScene: newLastingScene(t)}
-	s.session, s.hasOldNode = time.Hour, func() bool { return false }
+	s.session = time.Hour
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
 		s.resize(name, topics[name])
 	}
@@ -267,7 +267,6 @@ func (s *consumerScene) step(random *rand.Rand, newID, assignor string) {
 		s.lostAt = s.frames + 1 + uint64(random.IntN(3))
 		s.send(p)
 		s.failOver()
-		s.mayLog = func() bool { return true }
 	case chance < 87:
 		s.quit(p, epochLeave)
 	case chance < 90 && p.who.instance != nil:
@@ -470,16 +469,7 @@ func TestARepairFencesConsumers(t *testing.T) {
 func TestConsumersThatCannotBeKeptAreRefused(t *testing.T) {
 	s := newConsumerScene(t, map[string]uint32{"t": 1000})
 	a := s.addConsumer("a", "t")
-	s.mayLog = func() bool { return false }
-	want(t, "before the log may have groups", s.send(a), coordinatorNotAvailable)
-	s.termBegan = s.termBegan.Add(-silentNodeFor)
-	want(t, "once a node has been silent for long", s.send(a), unsupportedVersion)
-	s.failOver()
-	s.hasOldNode = func() bool { return true }
-	want(t, "beside a node of 0.2.0", s.send(a), unsupportedVersion)
-	s.mayLog = func() bool { return true }
-	want(t, "beside one of 0.3.0", s.send(a), unsupportedVersion)
-	s.hasOldNode, s.memberBytesMax = func() bool { return false }, 1000
+	s.memberBytesMax = 1000
 	want(t, "too many partitions for a command", s.send(a), groupMaxSizeReached)
 	s.memberBytesMax, s.bytesMax = requestBytesMax, 100_000
 	want(t, "and for the memory", s.send(a), groupMaxSizeReached)

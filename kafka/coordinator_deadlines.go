@@ -39,7 +39,6 @@ func (co *coordinator) check(due, now time.Time) {
 		}
 		co.updateGroup(g)
 	}
-	co.startLogging()
 	co.saveInBackground()
 	co.watch()
 }

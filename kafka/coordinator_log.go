@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"crypto/rand"
 	"maps"
 	"slices"
 	"time"
@@ -36,8 +35,6 @@ func Coordinate(b *broker.Broker) { new(coordinator).attach(b, Options{}) }
 
 func (co *coordinator) attach(b *broker.Broker, o Options) {
 	co.engine = b.Engine()
-	co.mayLog = b.KeepsKafkaGroups
-	co.hasOldNode = b.MemberLacksConsumers
 	co.joinDelay = o.JoinDelay
 	co.session = o.Session
 	co.countExpired = b.CountExpiredMembers
@@ -55,14 +52,8 @@ func (co *coordinator) BeginTerm() {
 	}
 	all, now := co.engine.KafkaGroups(), time.Now()
 	co.leading = true
-	co.persistent = all.InUse()
 	co.generations = all.Generations()
-	co.graceUntil = time.Time{}
 	co.groups, co.unsaved = map[string][]*group{}, map[string][]*group{}
-	co.termTag, co.termBegan = "-"+rand.Text()[:termTagChars], now
-	if !co.persistent {
-		co.graceUntil = now.Add(formerMembersFor)
-	}
 	for _, from := range all.All() {
 		co.updateGroup(co.load(from, now))
 	}
@@ -227,7 +218,6 @@ func (g *group) write(open engine.Opener, bytes int) error {
 // went meanwhile must leave nothing behind.
 func (co *coordinator) noteChanges(g *group) {
 	switch {
-	case !co.persistent:
 	case !slices.Contains(co.unsaved[g.name], g):
 		if g.changed() {
 			co.unsaved[g.name] = append(co.unsaved[g.name], g)
@@ -244,16 +234,6 @@ func (co *coordinator) noteSaved(g *group) {
 	co.unsaved[g.name] = slices.DeleteFunc(co.unsaved[g.name], func(other *group) bool { return other == g })
 	if len(co.unsaved[g.name]) == 0 {
 		delete(co.unsaved, g.name)
-	}
-}
-
-// startLogging begins to keep the groups in the log, those that exist too, as soon as every node can apply that.
-func (co *coordinator) startLogging() {
-	if co.leading && !co.persistent && co.mayLog() {
-		co.persistent = true
-		for g := range co.each {
-			co.noteChanges(g)
-		}
 	}
 }
 
@@ -274,7 +254,6 @@ func (co *coordinator) checkTerm(term uint64) error {
 // save returns once all that has happened to the groups of a name in a term is committed.
 func (co *coordinator) save(log groupLog, name string, term uint64) error {
 	co.mu.Lock()
-	co.startLogging()
 	groups, err := slices.Clone(co.unsaved[name]), co.checkTerm(term)
 	co.mu.Unlock()
 	for ; err == nil && len(groups) > 0; groups = groups[1:] {

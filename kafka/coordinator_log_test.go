@@ -22,9 +22,7 @@ type lastingScene struct {
 }
 
 func newLastingScene(t *testing.T) *lastingScene {
-	s := &lastingScene{scene: newScene(t), lostAt: math.MaxUint64}
-	s.mayLog = func() bool { return true }
-	return s
+	return &lastingScene{scene: newScene(t), lostAt: math.MaxUint64}
 }
 
 func (s *lastingScene) WriteKafkaGroup(step broker.KafkaStep) error {
@@ -40,7 +38,7 @@ func (s *lastingScene) WriteKafkaGroup(step broker.KafkaStep) error {
 	return s.engine.ApplyReplay(b.Frame())
 }
 
-// failOver has a leader take over that has not heard from all nodes.
+// failOver has another leader take over.
 func (s *lastingScene) failOver() {
 	s.t.Helper()
 	err := s.save(s, "g", s.term)
@@ -49,7 +47,7 @@ func (s *lastingScene) failOver() {
 	}
 	s.EndTerm()
 	s.mu.Lock()
-	s.mayLog, s.lostAt = func() bool { return false }, math.MaxUint64
+	s.lostAt = math.MaxUint64
 	s.mu.Unlock()
 	s.BeginTerm()
 }
@@ -86,9 +84,8 @@ func TestMembersOutlastTheLeader(t *testing.T) {
 	want(t, "the generation after an empty group", next.generation, b.generation+1)
 }
 
-func TestOnlyTheLastLeadersMembersHaveGrace(t *testing.T) {
+func TestAnExpelledMemberLeavesNothingBehind(t *testing.T) {
 	s := newLastingScene(t)
-	s.graceUntil = time.Now().Add(time.Hour)
 	a, _ := s.pair(joining("", "t"))
 	s.after(time.Hour)
 	want(t, "the commit of who was expelled", s.commit(a), unknownMemberID)

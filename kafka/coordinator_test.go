@@ -44,10 +44,9 @@ type scene struct {
 
 const firstJoinDelay = time.Minute // which no slow machine lets pass by itself
 
-// newScene has a coordinator in a half-upgraded cluster.
 func newScene(t *testing.T) *scene {
 	s := &scene{t: t}
-	s.engine, s.mayLog = engine.New(engine.Config{}), func() bool { return false }
+	s.engine = engine.New(engine.Config{})
 	s.joinDelay = firstJoinDelay
 	s.bytesMax = groupBytesMax
 	s.memberBytesMax = requestBytesMax
@@ -189,10 +188,7 @@ func TestSessionsAndTermsEnd(t *testing.T) {
 	want(t, "a join at the end of the term", groupCode(ready(t, waiting).err), notCoordinator)
 	want(t, "a commit then", s.checkCommit("g", identity{id: b.member}, 1, nil), broker.ErrNotLeader)
 	s.BeginTerm()
-	s.graceUntil = time.Now().Add(time.Hour) // however slow the machine is
-	want(t, "a commit after it", s.checkCommit("g", identity{id: b.member}, 1, nil), nil)
-	s.pair(joining("", "t"))
-	want(t, "once the group is back", groupCode(s.checkCommit("g", identity{id: b.member}, 1, nil)), unknownMemberID)
+	want(t, "a commit after it", groupCode(s.checkCommit("g", identity{id: b.member}, 1, nil)), unknownMemberID)
 }
 
 // A member stays for up to half an hour after its connection is gone, and only what it is counted for may stay with it.

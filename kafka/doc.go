@@ -158,6 +158,5 @@
 //   - Every leader epoch has an end, even one that the log does not know (endOfEpoch,
 //     TestLeaderEpochsShowWhereARestoreLeftTheLog).
 //   - What would be retried for ever gets an error: share groups, streams groups and unlisted requests (refuseUnlisted,
-//     TestWhatIsNotSupportedIsAnsweredAndLogged), and a first group beside a silent node (errSilentNode,
-//     TestConsumersThatCannotBeKeptAreRefused).
+//     TestWhatIsNotSupportedIsAnsweredAndLogged).
 package kafka

@@ -68,12 +68,10 @@ const (
 	patternSizeMax  = 16 << 10  // bytes of a pattern, also with its counted repeats written out
 	headBytesMax    = 8 << 10   // of a command in the log, besides member.loggedBytes
 	protocolNameMax = 1 << 10   // bytes of the name of a protocol, or of its type
-	termTagChars    = 6         // of the random characters in a member's id, that stand for the term
 	clientIDMax     = 255       // bytes of a client's id in a member's
 
 	sessionMin       = 6 * time.Second
 	sessionMax       = 30 * time.Minute
-	formerMembersFor = 45 * time.Second // after a fail-over, members that the log does not have may still commit
 	groupsCheckEvery = 100 * time.Millisecond
 	groupsCheckLate  = time.Second // by which a check is late only if the node was paused
 )
@@ -96,7 +94,6 @@ const (
 	heartbeatInterval     = time.Second
 	fastHeartbeatInterval = 50 * time.Millisecond // for one that waits for a partition, or is to revoke one
 	fastHeartbeatsFor     = 3 * time.Second       // after the last step of any reconciliation in its group
-	silentNodeFor         = time.Minute           // of a term, for which the log's first group waits for every node
 
 	patternPausePerThousand = 10 * time.Millisecond // of topics, before a pattern is matched again
 )

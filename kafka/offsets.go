@@ -147,7 +147,6 @@ func offsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommi
 	if failed == nil {
 		defer claim.Release()
 	}
-	storesMetadata := c.server.broker.RequireConfigs() == nil
 	recreated := c.server.groups.recreatedTopics(req, c.tenant())
 	offsets, codes := map[*engine.Partition]broker.Committed{}, map[*int16]*engine.Partition{}
 	for _, t := range req.Topics {
@@ -156,11 +155,7 @@ func offsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommi
 		for i, asked := range t.Partitions {
 			p, err := find(asked.Partition)
 			metadata := text(asked.Metadata)
-			switch {
-			case err != nil || metadata == "":
-			case !storesMetadata:
-				metadata, c.dropped = "", true
-			case len(metadata) > broker.MetadataBytesMax:
+			if err == nil && len(metadata) > broker.MetadataBytesMax {
 				err = errMetadata
 			}
 			offset, counts := uint64(0), asked.Offset >= 0 // some clients commit -1 for what they have not read yet
@@ -177,9 +172,6 @@ func offsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommi
 			}
 		}
 		resp.Topics = append(resp.Topics, kmsg.OffsetCommitResponseTopic{Topic: t.Topic, Partitions: results})
-	}
-	if c.dropped {
-		c.warnOfDrop("commit metadata")
 	}
 	refused, err := recheck.commit(c.SetOffsets, offsets)
 	if err == nil && len(refused) > 0 {

@@ -371,9 +371,6 @@ func (w *write) append(l *broker.Loop) (*record.Batch, broker.Concern, error) {
 	if err == nil {
 		err = rules.check(b, int64(to.TimeMs()))
 	}
-	if err == nil && b.HasNull {
-		err = to.AllowNull(p)
-	}
 	if err != nil {
 		return nil, 0, err
 	}

@@ -160,9 +160,8 @@ func TestTopicsKeepTheIDsOfAnOldRelease(t *testing.T) {
 	}
 	older := proc.V03.Binary(t)
 	t.Parallel()
-	c := cluster.Prepare(t, 3, proc.Options{})
+	c := cluster.Prepare(t, 3, proc.Options{Bin: older})
 	old, addrs := c.Nodes[2], map[*cluster.Node]string{}
-	old.Options.Bin = older
 	for _, n := range c.Nodes {
 		addrs[n] = listen(t, &n.Options.Args, "--kafka-listen")
 	}
@@ -176,9 +175,11 @@ func TestTopicsKeepTheIDsOfAnOldRelease(t *testing.T) {
 		}
 		return id != [16]byte{}
 	})
-	c.Stop(old)
-	old.Options.Bin = proc.Binary(t)
-	c.Start(old)
+	c.Crash(c.Nodes...)
+	for _, n := range c.Nodes {
+		n.Options.Bin = proc.Binary(t)
+	}
+	c.Start(c.Nodes...)
 	for _, n := range c.Nodes {
 		testkit.Eventually(t, n.ID+" gives the id of the older release", func() bool {
 			resp, err := try[*kmsg.MetadataResponse](dial(t, addrs[n]), &kmsg.MetadataRequest{})

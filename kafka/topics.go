@@ -51,9 +51,6 @@ func createTopics(c *call, req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopic
 		}
 		resp.Topics = append(resp.Topics, r)
 	}
-	if c.dropped && !req.ValidateOnly {
-		c.warnOfDrop("topic configs")
-	}
 }
 
 func (c *call) topicSpec(asked kmsg.CreateTopicsRequestTopic, nodes []int32) (engine.TopicSpec, error) {
@@ -83,7 +80,7 @@ func (c *call) topicSpec(asked kmsg.CreateTopicsRequestTopic, nodes []int32) (en
 		a.add(edit{Name: config.Name, Value: config.Value})
 	}
 	spec.TTLMs, spec.MaxBytes = a.retention.TTLMs, a.retention.MaxBytes
-	err := c.configure(&spec, a, len(nodes))
+	err := a.configure(&spec)
 	return spec, err
 }
 

@@ -193,7 +193,6 @@ func (pg *Page) copies(records []byte, keyed bool) (copies []broker.Copy, err er
 				return nil, problem.LinkCycle.With("it has crossed %d links, which seem to form a cycle", hopsMax)
 			}
 			c.Bytes += m.Size()
-			c.Null = c.Null || m.Null
 			c.Delayed = c.Delayed || m.DeliverAtMs != 0
 		}
 		copies = append(copies, c)

@@ -91,8 +91,7 @@ type Change struct {
 // apply returns what a change makes of e, which may be nil, or why that could not work on this node.
 func (s *Service) apply(c *broker.Call, e *endpoint, change Change) (*endpoint, error) {
 	e = cmp.Or(e, &endpoint{Settings: Settings{Concurrency: 8, TimeoutMs: 15_000}})
-	paused, passed := e.Settings, e.PassHeaders
-	listed, signed := len(e.UnchangedHeaders) > 0, passesSignature(e.UnchangedHeaders)
+	paused := e.Settings
 	paused.Paused = true
 	change.Edit(&e.Settings)
 	if err := c.CheckName("remote", []byte(e.Remote)); err != nil && e.Remote != "" {
@@ -100,15 +99,6 @@ func (s *Service) apply(c *broker.Call, e *endpoint, change Change) (*endpoint, 
 	}
 	if exists := e.Salts != nil; exists && reflect.DeepEqual(e.Settings, paused) && !change.Rotate {
 		return e, nil // one that cannot work can still be paused, which ends its alert
-	}
-	if err := c.RequirePush(); err != nil && e.PassHeaders && !passed {
-		return nil, err
-	}
-	if err := c.RequireUnchangedHeaders(); err != nil && len(e.UnchangedHeaders) > 0 && !listed {
-		return nil, err
-	}
-	if err := c.RequireSignatureHeaders(); err != nil && passesSignature(e.UnchangedHeaders) && !signed {
-		return nil, err
 	}
 	if k := s.key.Load(); k != nil && (change.Rotate || e.Salts == nil) {
 		e.rotate(*k, s.options.Clock.Now())
@@ -131,7 +121,7 @@ func (s *Service) Set(c *broker.Call, topic, group string, change Change) (creat
 		return false, err
 	}
 	name, origin := topic+"/"+group, ""
-	if endpointOf(c.Engine.Definitions().Find(Kind, name), id) == nil && c.RequirePush() == nil {
+	if endpointOf(c.Engine.Definitions().Find(Kind, name), id) == nil {
 		if origin, err = c.Site(); err != nil {
 			return false, err
 		}

@@ -25,7 +25,7 @@ const (
 
 // idOrigin is what a definition adds to the ids of its messages.
 type idOrigin struct {
-	// Origin is the site id, which tells servers apart. It is empty until every node of a cluster knows it.
+	// Origin is the site id, which tells servers apart. An endpoint of an early release has none at first.
 	Origin string `json:"origin,omitempty"`
 
 	// OriginFrom has the ends of the partitions when an older endpoint got its origin. The messages before them keep

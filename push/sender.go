@@ -177,7 +177,7 @@ func (s *sender) noteGone(gone bool) {
 // succeeds the old ids go on working.
 func (s *sender) adoptOrigin() {
 	t := s.runner.Engine.Topic([]byte(s.runner.Definition.Topic))
-	if t == nil || s.runner.RequirePush() != nil {
+	if t == nil {
 		return
 	}
 	origin, err := s.runner.Site()

@@ -27,12 +27,12 @@ type group struct {
 // A group's key is the canonical encoding of its values (key.go), built in a reused buffer, so that a message of a
 // known group allocates nothing. A batch run keeps every cell until it ends. A pipeline closes windows as time passes.
 type aggregation struct {
-	q          *Query
-	fromSQL    bool
-	continuous bool
-	upgraded   bool   // overlapping windows share cells; until then, each cell is of one window
-	horizon    int64  // windows that end here or before are closed: the watermark. math.MinInt64: none
-	arrivals   uint64 // messages that went into shared cells; with SQL, all
+	q           *Query
+	fromSQL     bool
+	continuous  bool
+	sharesCells bool   // overlapping windows do; otherwise each cell is of one window
+	horizon     int64  // windows that end here or before are closed: the watermark. math.MinInt64: none
+	arrivals    uint64 // messages that went into shared cells; with SQL, all
 
 	groups  keyTable[group]
 	recent  *recentGroups // may be nil
@@ -84,7 +84,7 @@ func newAggregation(q *Query) *aggregation {
 		resultTexts: make([][]byte, len(q.measures)),
 	}
 	a.fromSQL = len(q.measures) > 0 && q.measures[0].fromSQL
-	a.upgraded = a.fromSQL // also in a batch run, whose sums are then rounded as a pipeline's are
+	a.sharesCells = a.fromSQL // also in a batch run, whose sums are then rounded as a pipeline's are
 	a.cells = newCellStore(q.measures, a.groups.hash(nil))
 	if !q.window.none() {
 		a.cellShown += shownWindowBytes
@@ -113,7 +113,7 @@ func (a *aggregation) footprint() footprint {
 
 // spread bounds the range of a cell: its last window starts less than so many milliseconds after its first.
 func (a *aggregation) spread() int64 {
-	if a.upgraded && !a.q.window.none() {
+	if a.sharesCells && !a.q.window.none() {
 		return a.q.window.size
 	}
 	return 1
@@ -121,7 +121,7 @@ func (a *aggregation) spread() int64 {
 
 // add takes a message's values. It is late when every window that it belongs to is closed, and then changes nothing.
 func (a *aggregation) add(values []Value, ts int64) (late bool) {
-	if !a.upgraded {
+	if !a.sharesCells {
 		clear(a.clones)
 	}
 	if a.fromSQL {
@@ -159,12 +159,12 @@ func (a *aggregation) addToWindows(values []Value, ts int64) (late bool) {
 	first := last
 	if w.size > w.advance {
 		first = w.lastStart(max(ts, a.horizon)-w.size) + w.advance
-		if a.upgraded && !a.fromSQL {
+		if a.sharesCells && !a.fromSQL {
 			a.arrivals++
 		}
 	}
 	former, own := a.formerGroup(values), none
-	if a.upgraded && former == none {
+	if a.sharesCells && former == none {
 		a.accumulate(a.cellOf(a.groupOf(a.key), first, last), values)
 		return false
 	}
@@ -310,7 +310,7 @@ func (a *aggregation) keep(v Value, own []byte, measure int) Value {
 		v = v.simplest()
 	}
 	v = v.asStored(&a.digits)
-	if len(v.text) <= ownTextMax || a.upgraded { // each measure counts its text, and has its own after a restart
+	if len(v.text) <= ownTextMax || a.sharesCells { // each measure counts its text, and has its own after a restart
 		return v.copiedInto(own)
 	}
 	clone := &a.clones[a.q.measures[measure].first]
@@ -406,7 +406,7 @@ func (a *aggregation) result(cells []int32, measure int) (v Value, fits bool) {
 func (a *aggregation) emptied() *aggregation {
 	b := newAggregation(a.q)
 	b.continuous = a.continuous
-	b.upgraded = a.upgraded
+	b.sharesCells = a.sharesCells
 	b.textMax = a.textMax
 	b.horizon, b.arrivals = a.horizon, a.arrivals
 	return b

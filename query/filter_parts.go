@@ -72,14 +72,6 @@ func (f Filter) ReadsHeaders() bool {
 	return f.has(func(c *Condition) bool { return c.Header != nil })
 }
 
-// ReadsParts reports whether the filter looks at anything but fields.
-func (f Filter) ReadsParts() bool {
-	return f.has(func(c *Condition) bool { return c.Header != nil || c.Part != nil })
-}
-
-// IgnoresCase reports whether some condition does.
-func (f Filter) IgnoresCase() bool { return f.has(func(c *Condition) bool { return c.IgnoreCase }) }
-
 // has reports whether a condition at any depth is of some kind.
 func (f Filter) has(is func(*Condition) bool) bool {
 	return slices.ContainsFunc(f, func(c Condition) bool {

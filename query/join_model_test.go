@@ -369,12 +369,12 @@ func operate(t *testing.T, j *Join, all []*joinRecord, putAway func() bool) (row
 		if !putAway() {
 			return
 		}
-		state := o.AppendState(nil)
+		state := wholeState(o)
 		o = mustOperator(t, j)
 		if err := o.Restore(bytes.Clone(state)); err != nil {
 			t.Fatalf("restore: %v", err)
 		}
-		if again := o.AppendState(nil); !bytes.Equal(again, state) {
+		if again := wholeState(o); !bytes.Equal(again, state) {
 			t.Fatalf("put away again it is another state:\n%x\n%x", state, again)
 		}
 	}

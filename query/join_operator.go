@@ -5,9 +5,6 @@ import (
 	"math"
 )
 
-// joinEntryBytes is what operatorBytesMax counts for a message besides its key and fields.
-const joinEntryBytes = 64
-
 // joinOperator is a continuous join. The request's message and row limits do not apply.
 type joinOperator struct {
 	*joiner
@@ -17,7 +14,6 @@ type joinOperator struct {
 	out    func(Row)
 	bytes  int // of rows that the message at hand gave
 
-	upgraded bool
 	clocks   [2]Clock // nil until they are needed
 	worked   bool     // since the last Shrink
 	unloaded uint64   // messages that Load has yet to be given
@@ -32,9 +28,6 @@ func newJoinOperator(j *Join) *joinOperator {
 	o.enough = func() bool { return o.bytes >= finalizedBytesEnough }
 	return o
 }
-
-// Upgrade implements Operator.
-func (o *joinOperator) Upgrade() { o.upgraded = true }
 
 // MemoryBytes implements Operator.
 func (o *joinOperator) MemoryBytes() int {
@@ -76,7 +69,7 @@ func (o *joinOperator) Adopt(old Operator) {
 	o.horizon = from.horizon
 	o.buf = from.buf
 	o.roundedKeys = from.roundedKeys
-	o.upgraded, o.worked = true, true
+	o.worked = true
 }
 
 // Push implements Operator.
@@ -89,10 +82,6 @@ func (o *joinOperator) Push(source int, m *Message, emit func(Row)) error {
 			[...]string{"left", "right"}[source], pushedBytesMax)
 	}
 	o.counted[source].note(o.readers[source].values, false)
-	if size := o.buf.arena.used + int(o.buf.waiting)*joinEntryBytes; !o.upgraded && size > operatorBytesMax {
-		return fmt.Errorf("%d unmatched messages are buffered, using %d bytes: the limit is %d",
-			o.buf.waiting, size, operatorBytesMax)
-	}
 	return nil
 }
 

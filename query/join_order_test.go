@@ -51,7 +51,7 @@ func TestJoinOperatorOrder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := again.Restore(op.AppendState(nil)); err != nil {
+	if err := again.Restore(wholeState(op)); err != nil {
 		t.Fatal(err)
 	}
 	op = again

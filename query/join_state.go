@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"hash/fnv"
 	"math"
-	"slices"
 	"strings"
 
 	"ayder/internal/codec"
@@ -22,40 +21,6 @@ const (
 )
 
 var errJoinState = errors.New("the join's state is damaged or belongs to another join")
-
-// AppendState implements Operator. The state is little endian, with the waiting messages in the order in which they
-// will be finalized:
-//
-//	version u8 | fingerprint of the join u64 |
-//	  twice, left and right: a message was seen u8 | its latest time u64 |
-//	    messages scanned, skipped, late uvarint (not in version 1)
-//	messages uvarint |
-//	  flags u8 (1: right, 2: is in a row) | time varint | partition, offset uvarint | put off for ms uvarint |
-//	    key, fields: uvarint length, bytes
-func (o *joinOperator) AppendState(b []byte) []byte {
-	mustNotBeUpgraded(o.upgraded)
-	b = binary.LittleEndian.AppendUint64(append(b, joinStateVersion), o.fingerprint())
-	b = binary.AppendUvarint(o.appendSides(b), uint64(o.buf.waiting))
-	due := make([]joinDue, 0, o.buf.waiting)
-	for i := range o.buf.due.len {
-		if d := *o.buf.due.at(i); !o.buf.hasLeft(d) {
-			due = append(due, d)
-		}
-	}
-	slices.SortFunc(due, func(x, y joinDue) int {
-		switch {
-		case o.buf.earlier(x, y):
-			return -1
-		case o.buf.earlier(y, x):
-			return 1
-		}
-		return 0
-	})
-	for _, d := range due {
-		b = o.appendWaiting(b, d)
-	}
-	return b
-}
 
 func (o *joinOperator) appendSides(b []byte) []byte {
 	for side := range o.tallies {
@@ -75,9 +40,7 @@ func (o *joinOperator) appendWaiting(b []byte, d joinDue) []byte {
 		flags |= stateMatched
 	}
 	b = binary.AppendVarint(append(b, flags), e.timeMs)
-	if o.upgraded {
-		b = binary.AppendUvarint(b, uint64(e.topic))
-	}
+	b = binary.AppendUvarint(b, uint64(e.topic))
 	b = binary.AppendUvarint(b, uint64(e.partition))
 	b = binary.AppendUvarint(b, e.offset)
 	b = binary.AppendUvarint(b, uint64(d.dueMs-e.timeMs-o.sizeMs))
@@ -95,9 +58,16 @@ func (e *joinEntry) savedBytes() int {
 		uvarintBytes(uint64(e.data.n-e.keyBytes)) + int(e.data.n)
 }
 
-// Restore implements Operator.
+// Restore implements Operator. The state is little endian, with the waiting messages in the order in which they
+// will be finalized:
+//
+//	version u8 | fingerprint of the join u64 |
+//	  twice, left and right: a message was seen u8 | its latest time u64 |
+//	    messages scanned, skipped, late uvarint (not in version 1)
+//	messages uvarint |
+//	  flags u8 (1: right, 2: is in a row) | time varint | partition, offset uvarint | put off for ms uvarint |
+//	    key, fields: uvarint length, bytes
 func (o *joinOperator) Restore(state []byte) error {
-	mustNotBeUpgraded(o.upgraded)
 	r := codec.NewReader(state)
 	version := r.Uint8()
 	if version == 0 || version > joinStateVersion || r.Uint64() != o.fingerprint() {
@@ -109,7 +79,7 @@ func (o *joinOperator) Restore(state []byte) error {
 	}
 	var last joinDue
 	for count := r.Uvarint(); count > 0; count-- {
-		d, ok := o.restoreWaiting(&r)
+		d, ok := o.restoreWaiting(&r, false)
 		if !ok || !new(jsonscan.Scanner).Valid(o.buf.shown(d.slot)) || (o.buf.waiting > 1 && !o.buf.earlier(last, d)) {
 			return errJoinState
 		}
@@ -145,10 +115,10 @@ func (t *sideStats) restoreCounts(r *codec.Reader) bool {
 }
 
 // restoreWaiting reads what appendWaiting wrote.
-func (o *joinOperator) restoreWaiting(r *codec.Reader) (joinDue, bool) {
+func (o *joinOperator) restoreWaiting(r *codec.Reader, hasTopic bool) (joinDue, bool) {
 	flags, timeMs := r.Uint8(), r.Varint()
 	var topic uint64
-	if o.upgraded {
+	if hasTopic {
 		topic = r.Uvarint()
 	}
 	partition := r.Uvarint()
@@ -219,7 +189,6 @@ func (o *joinOperator) appendHead(b []byte) []byte {
 func (o *joinOperator) Load(piece []byte) (last bool, err error) {
 	r := codec.NewReader(piece)
 	if o.unloaded == 0 {
-		o.Upgrade()
 		readSavedStart(&r, o.meaning())
 		o.readSides(&r, true)
 		o.horizon = r.Varint()
@@ -228,7 +197,7 @@ func (o *joinOperator) Load(piece []byte) (last bool, err error) {
 		r.Require(o.horizon <= timeMsMax)
 	}
 	for ; o.unloaded > 0 && r.Len() > 0; o.unloaded-- {
-		_, ok := o.restoreWaiting(&r)
+		_, ok := o.restoreWaiting(&r, true)
 		r.Require(ok)
 	}
 	if !r.Done() {

@@ -378,14 +378,14 @@ func FuzzJoinRestore(f *testing.F) {
 		`"window":{"size_ms":50},"emit":{"left_fields":["k"],"right_fields":["k"]}%s}`
 	for _, more := range []string{"", `,"dedupe_once":true`} {
 		o := mustOperator(f, mustJoin(f, fmt.Sprintf(request, more)))
-		f.Add(o.AppendState(nil), more != "")
+		f.Add(wholeState(o), more != "")
 		for i := range 20 {
 			m := &Message{Offset: uint64(i), TimeMs: uint64(1000 + i*7), Value: fmt.Appendf(nil, `{"k":%d}`, i%3)}
 			if err := o.Push(i%2, m, func(Row) {}); err != nil {
 				f.Fatal(err)
 			}
 		}
-		f.Add(o.AppendState(nil), more != "")
+		f.Add(wholeState(o), more != "")
 	}
 	f.Fuzz(func(t *testing.T, state []byte, once bool) {
 		more := ""
@@ -397,7 +397,7 @@ func FuzzJoinRestore(f *testing.F) {
 		if o.Restore(state) != nil {
 			return
 		}
-		again := o.AppendState(nil)
+		again := wholeState(o)
 		if err := mustOperator(t, j).Restore(again); err != nil {
 			t.Fatalf("what was restored cannot be put away: %v\n%x\n%x", err, state, again)
 		}
@@ -426,7 +426,7 @@ func TestJoinOperatorRefuses(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	state := o.AppendState(nil)
+	state := wholeState(o)
 	if err := mustOperator(t, mustJoin(t, fmt.Sprintf(request, 51))).Restore(state); err == nil {
 		t.Error("the state of another join is taken")
 	}
@@ -437,15 +437,6 @@ func TestJoinOperatorRefuses(t *testing.T) {
 	}
 	text := strings.Repeat("x", 1<<20)
 	var err error
-	for i := range 20 {
-		m := &Message{Offset: uint64(i), TimeMs: 1000, Value: fmt.Appendf(nil, `{"k":1,"t":%q}`, text)}
-		if err = o.Push(max(0, i-18), m, func(Row) {}); err != nil {
-			break
-		}
-	}
-	if err == nil {
-		t.Error("16 MiB of messages wait, and nobody complains")
-	}
 	o = mustOperator(t, mustJoin(t, fmt.Sprintf(request, 50)))
 	for i := range 10 {
 		m := &Message{Offset: uint64(i), TimeMs: 1000, Value: fmt.Appendf(nil, `{"k":1,"t":%q}`, text)}
@@ -509,7 +500,7 @@ func TestJoinOperatorCounts(t *testing.T) {
 	if got := o.(Counted).Counts(); got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}
-	state := o.AppendState(nil)
+	state := wholeState(o)
 	again := mustOperator(t, j)
 	if err := again.Restore(state); err != nil || again.(Counted).Counts() != want {
 		t.Errorf("%v %+v", err, again.(Counted).Counts())

@@ -1,9 +1,5 @@
 package query
 
-// OpenBytesMax is the memory for the open windows of a continuous query that is not upgraded: more than can be saved,
-// to let a burst pass.
-const OpenBytesMax = 256 << 20
-
 // Fixed limits.
 const (
 	pathNamesMax   = 32   // names in a path
@@ -59,7 +55,6 @@ const (
 	joinProgressMessages = 16   // messages whose times say how far a side is
 	joinDueKept          = 1024 // messages that have left but are still in the heap
 
-	pushedBytesMax       = 8 << 20  // bytes of rows that one message may give to a continuous join
-	finalizedBytesEnough = 1 << 20  // bytes of rows after which that join leaves messages to be finalized later
-	operatorBytesMax     = 16 << 20 // bytes of what it remembers, until it is upgraded
+	pushedBytesMax       = 8 << 20 // bytes of rows that one message may give to a continuous join
+	finalizedBytesEnough = 1 << 20 // bytes of rows after which that join leaves messages to be finalized later
 )

@@ -279,7 +279,6 @@ func TestQuantilesAtTheEdges(t *testing.T) {
 		q := callsOver(t, `"size_ms":10`, &table)
 		q.measures = []measure{newCallMeasure(&AggregateCall{Name: "approx_quantile", Fraction: c.fraction}, []int{2})}
 		op, loaded := operatorOf(t, q), operatorOf(t, q)
-		op.Upgrade()
 		for _, v := range c.numbers {
 			pushRow(t, &table, []Value{IntValue(1), {}, v}, op)
 		}
@@ -303,7 +302,6 @@ func TestLargeCalls(t *testing.T) {
 		q := callsOver(t, `"size_ms":10`, &table)
 		empty, _ := heapNow()
 		op := operatorOf(t, q)
-		op.Upgrade()
 		for i := range count {
 			table = table[:0]
 			id, n := StringValue(fmt.Appendf(nil, "user-%06d", i)), IntValue(int64(i+1))
@@ -331,7 +329,6 @@ func TestLargeCalls(t *testing.T) {
 func savedCalls(t testing.TB, table *[][]Value) (*Query, []byte) {
 	q := callsOver(t, `"type":"hopping","size_ms":20,"advance_ms":10`, table)
 	op := operatorOf(t, q)
-	op.Upgrade()
 	for i := range int64(quantileExactMax + 3) {
 		text, n := StringValue(fmt.Append(nil, "user-", i%3)), IntValue(100+i%3)
 		pushRow(t, table, []Value{IntValue(10 * (i / (quantileExactMax + 1))), {}, text, n, n}, op)

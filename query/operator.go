@@ -9,21 +9,15 @@ type Operator interface {
 	// Dropped reports whether the message of the last Push was late, or why it was skipped.
 	Dropped() (late bool, why error)
 
-	// AppendState encodes all that it remembers; what is empty needs no restoring. Every version can read that, so a
-	// new operator keeps its state small enough, and in a form that fits. It is not for an upgraded operator.
-	AppendState(dst []byte) []byte
-	// Restore takes what AppendState made. Called first, if at all. An error: the state is of another operator, or
-	// damaged.
+	// Restore takes a whole state, as earlier releases have logged it in steps. Called first, if at all. An error: the
+	// state is of another operator, or damaged.
 	Restore(state []byte) error
-	// Upgrade gives up AppendState for good, between two messages. The state then has no limit, and hopping windows
-	// share their overlapping parts.
-	Upgrade()
 
 	// Save returns a function that appends the state's next piece, of about so many bytes: more only for one large
-	// item. The operator must be upgraded, and is left alone until the last piece. No piece is empty.
+	// item. The operator is left alone until the last piece. No piece is empty.
 	Save() func(dst []byte, bytes int) (piece []byte, last bool)
-	// Load takes the pieces of a Save in order, as the first calls, and upgrades the operator. It keeps nothing of
-	// them. They may be those of an operator with windows, or a join, that this one can adopt.
+	// Load takes the pieces of a Save in order, as the first calls. It keeps nothing of them. They may be those of an
+	// operator with windows, or a join, that this one can adopt.
 	Load(piece []byte) (last bool, err error)
 	// StateBytes is what Save would write: never less, and at most about twice that. It takes constant time.
 	StateBytes() int
@@ -36,9 +30,8 @@ type Operator interface {
 	// CanAdopt returns nil if the state of old means the same here, and otherwise tells the user what differs. It
 	// depends on their definitions alone.
 	CanAdopt(old Operator) error
-	// Adopt takes over the state and counts of old without a copy, as the first call, and upgrades the operator. old
-	// cannot be used afterwards. A closed window stays closed, also with more lateness. With less, windows close at the
-	// next Push or Advance.
+	// Adopt takes over the state and counts of old without a copy, as the first call. old cannot be used afterwards. A
+	// closed window stays closed, also with more lateness. With less, windows close at the next Push or Advance.
 	Adopt(old Operator)
 }
 
@@ -106,8 +99,7 @@ func AsWindowed(op Operator) Windowed {
 type Flusher interface {
 	// PauseWhen has full asked before each row; once it says yes, the remaining rows are pending.
 	PauseWhen(full func() bool)
-	// Pending reports whether there are such rows. They must be flushed before the next Push, Save or Adopt. Only
-	// AppendState includes them.
+	// Pending reports whether there are such rows. They must be flushed before the next Push, Save or Adopt.
 	Pending() bool
 	Flush(emit func(Row)) error
 }

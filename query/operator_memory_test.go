@@ -55,7 +55,6 @@ func TestLargeState(t *testing.T) {
 	} {
 		empty, _ := heapNow()
 		op := operatorOf(t, c.of)
-		op.Upgrade()
 		check := func(when string, most int) {
 			live, _ := heapNow()
 			held, said := live-empty, op.MemoryBytes()
@@ -144,7 +143,6 @@ func TestHoppingWindowsShareCells(t *testing.T) {
 	for _, size := range []int{600, 605} {
 		op := operatorOf(t, compiled(t,
 			fmt.Sprintf(`"window":{"type":"hopping","size_ms":%d,"advance_ms":10},`, size)+deviceMeasures))
-		op.Upgrade()
 		cells := &op.(*queryOperator).groups.cells
 		for ms := range uint64(1500) {
 			before := cells.count

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ayder/test/testkit"
 )
 
 // definition is a query or a join.
@@ -60,14 +62,28 @@ type twins struct {
 }
 
 func newTwins(t *testing.T, rng *rand.Rand, d definition) *twins {
-	return &twins{t: t, rng: rng, of: d, ops: [2]Operator{operatorOf(t, d), operatorOf(t, d)}}
+	return &twins{t: t, rng: rng, of: d, ops: [2]Operator{
+		shareCells(operatorOf(t, d), false), shareCells(operatorOf(t, d), false),
+	}}
 }
 
+// upgrade ends the time in which the twins stand for those of an earlier release. The second restores its whole state.
 func (w *twins) upgrade() {
-	w.upgraded = true
-	for _, op := range w.ops {
-		op.Upgrade()
+	if w.upgraded {
+		return
 	}
+	w.upgraded = true
+	shareCells(w.ops[0], true)
+	w.restore()
+}
+
+func (w *twins) restore() {
+	old := w.ops[1]
+	if old.(Counted).Counts().Scanned > 0 {
+		w.ops[1] = operatorOf(w.t, w.of)
+		testkit.Must(w.t, w.ops[1].Restore(wholeState(old)))
+	}
+	shareCells(w.ops[1], w.upgraded)
 }
 
 // replace has operators of another definition take over. The second may load the state instead of adopting it.
@@ -97,11 +113,8 @@ func (w *twins) disturb() {
 	case 1:
 		if w.upgraded {
 			w.ops[1] = reloaded(w.t, op, w.of, w.rng.IntN(200))
-		} else if op.(Counted).Counts().Scanned > 0 {
-			w.ops[1] = operatorOf(w.t, w.of)
-			if err := w.ops[1].Restore(op.AppendState(nil)); err != nil {
-				w.t.Fatal(err)
-			}
+		} else {
+			w.restore()
 		}
 	}
 }

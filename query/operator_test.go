@@ -31,10 +31,9 @@ func savedDefinitions(t testing.TB) map[string]definition {
 	}
 }
 
-// withMessages returns an upgraded operator that has had a few messages.
+// withMessages returns an operator that has had a few messages.
 func withMessages(t testing.TB, d definition) Operator {
 	op := operatorOf(t, d)
-	op.Upgrade()
 	for i := range 4 {
 		m := &Message{Topic: 7, Partition: 1, Offset: uint64(i), TimeMs: uint64(100 + 3*i)}
 		m.Value = fmt.Appendf(nil, `{"k":"%c","n":%d.5,"s":"x%[2]d"}`, "aaba"[i], i)
@@ -142,7 +141,6 @@ func TestUpgradedWindowsSplitNoGroup(t *testing.T) {
 		for kind, window := range storedWindows {
 			f := pipelineOver(t, window, c.value)
 			restoreReleased(t, f.op, name+"/"+kind)
-			f.op.Upgrade()
 			for _, ms := range []uint64{1, 20, 40} {
 				f.op = reloaded(t, f.op, f.q, 1)
 				f.push(&Message{TimeMs: ms})

@@ -1,8 +1,6 @@
 package query
 
 import (
-	"fmt"
-
 	"ayder/internal/jsonscan"
 )
 
@@ -32,10 +30,8 @@ type queryOperator struct {
 	dropped      drop
 	stray        bool        // the message at hand does not move the watermark
 	full         func() bool // may be nil
-	openMax      int         // bytes of open windows, until it is upgraded
-	upgraded     bool
-	clock        Clock // nil until it is needed
-	worked       bool  // since the last Shrink
+	clock        Clock       // nil until it is needed
+	worked       bool        // since the last Shrink
 
 	unloaded uint64 // cells that Load has yet to be given
 	loading  int32  // the group of the last one
@@ -46,21 +42,14 @@ func (q *Query) Operator() (Operator, error) {
 	if len(q.measures) > 0 && q.window.none() {
 		return nil, badQuery("window", "is required: a continuous query emits one result per window")
 	}
-	o := &queryOperator{evaluator: newEvaluator(q), openMax: OpenBytesMax}
+	o := &queryOperator{evaluator: newEvaluator(q)}
 	o.counted = newFieldCounts(q.fields, q.filter, q.measures)
 	if len(q.measures) > 0 {
 		o.groups = newAggregation(q)
 		o.groups.continuous, o.groups.textMax = true, rowBytesMax
+		o.groups.sharesCells = true
 	}
 	return o, nil
-}
-
-// Upgrade implements Operator.
-func (o *queryOperator) Upgrade() {
-	o.upgraded = true
-	if o.groups != nil {
-		o.groups.upgraded = true
-	}
 }
 
 // MemoryBytes implements Operator.
@@ -116,14 +105,6 @@ func (o *queryOperator) Adopt(old Operator) {
 		o.newest = from.newest
 		o.groups = from.groups
 		o.groups.q = o.q
-	}
-	o.Upgrade()
-}
-
-// LimitOpen replaces OpenBytesMax for op.
-func LimitOpen(op Operator, bytes int) {
-	if o, ok := op.(*queryOperator); ok {
-		o.openMax = bytes
 	}
 }
 
@@ -261,20 +242,10 @@ func (o *queryOperator) Push(_ int, m *Message, emit func(Row)) error {
 	default:
 		o.counts.Matched++
 	}
-	a := o.groups
-	if a == nil {
-		return nil
+	if o.groups != nil && o.timed && !o.stray {
+		return o.Advance(0, o.time.ms, emit)
 	}
-	if o.timed && !o.stray {
-		if err := o.Advance(0, o.time.ms, emit); err != nil {
-			return err
-		}
-	}
-	if o.upgraded || a.countedBytes() <= o.openMax {
-		return nil
-	}
-	return fmt.Errorf("state too large: %d group windows are open, using over %d bytes of memory",
-		a.cells.count, o.openMax)
+	return nil
 }
 
 // pass gives a match out as it is.

@@ -2,11 +2,9 @@ package query
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 
 	"ayder/internal/codec"
 )
@@ -18,29 +16,6 @@ const (
 
 // errState: what is to be restored was not written by this operator.
 var errState = errors.New("the state is damaged or belongs to another query")
-
-// AppendState implements Operator.
-//
-//	version u8 | fingerprint of the query u64 | started u8, newest zigzag | scanned, matched, skipped, late uvarint |
-//	cells uvarint, each: length uvarint, key of the group | start zigzag | last − start uvarint |
-//	  per measure: what it needs (measurestate.go)
-//
-// Cells are ordered by start, then key, so that equal states are equal bytes.
-func (o *queryOperator) AppendState(b []byte) []byte {
-	mustNotBeUpgraded(o.upgraded)
-	if o.counts == (Counts{}) {
-		return b
-	}
-	b = append(b, queryStateVersion)
-	if o.Pending() {
-		b[len(b)-1] |= queryStatePending
-	}
-	b = o.appendProgress(binary.LittleEndian.AppendUint64(b, o.q.fingerprint()))
-	if o.groups == nil {
-		return binary.AppendUvarint(b, 0)
-	}
-	return o.groups.appendCells(b)
-}
 
 // appendProgress encodes the time and the counts.
 func (o *queryOperator) appendProgress(b []byte) []byte {
@@ -59,29 +34,6 @@ func (o *queryOperator) readProgress(r *codec.Reader) {
 	r.Require(inTime(o.newest))
 }
 
-// appendCells encodes all cells.
-func (a *aggregation) appendCells(b []byte) []byte {
-	type keyed struct {
-		key  []byte
-		cell int32
-	}
-	s, all := &a.cells, make([]keyed, 0, a.cells.count)
-	for id := a.groupAfter(none); id != none; id = a.groupAfter(id) {
-		g := a.groups.at(id)
-		for c := s.head(g.root); c != none; c = s.after(g.root, c) {
-			all = append(all, keyed{a.keys.get(g.key), c})
-		}
-	}
-	slices.SortFunc(all, func(x, y keyed) int {
-		return cmp.Or(cmp.Compare(s.at(x.cell).first, s.at(y.cell).first), bytes.Compare(x.key, y.key))
-	})
-	b = binary.AppendUvarint(b, uint64(len(all)))
-	for _, c := range all {
-		b = a.appendCell(append(binary.AppendUvarint(b, uint64(len(c.key))), c.key...), c.cell)
-	}
-	return b
-}
-
 // appendCell encodes a cell without its group.
 func (a *aggregation) appendCell(b []byte, c int32) []byte {
 	at := a.cells.at(c)
@@ -95,7 +47,7 @@ func (a *aggregation) appendCell(b []byte, c int32) []byte {
 		op := a.q.measures[i].op
 		a.cells.load(c, i, &sum)
 		b = sum.appendState(b, op)
-		if a.upgraded && op.ranks() {
+		if op.ranks() {
 			b = binary.AppendUvarint(b, sum.arrival)
 		}
 	}
@@ -103,8 +55,11 @@ func (a *aggregation) appendCell(b []byte, c int32) []byte {
 }
 
 // Restore implements Operator.
+//
+//	version u8 | fingerprint of the query u64 | started u8, newest zigzag | scanned, matched, skipped, late uvarint |
+//	cells uvarint, each: length uvarint, key of the group | start zigzag | last − start uvarint |
+//	  per measure: what it needs (measurestate.go)
 func (o *queryOperator) Restore(state []byte) error {
-	mustNotBeUpgraded(o.upgraded)
 	if len(state) == 0 {
 		return nil
 	}
@@ -122,7 +77,7 @@ func (o *queryOperator) Restore(state []byte) error {
 		return errState
 	}
 	for ; count > 0 && !r.Failed(); count-- {
-		o.readCell(&r, o.readGroup(&r, r.Uvarint()))
+		o.readCell(&r, o.readGroup(&r, r.Uvarint()), false)
 	}
 	if !r.Done() {
 		return errState
@@ -152,7 +107,7 @@ func (o *queryOperator) readGroup(r *codec.Reader, length uint64) int32 {
 }
 
 // readCell reads what appendCell wrote; what cannot be a cell of that group makes r fail.
-func (o *queryOperator) readCell(r *codec.Reader, id int32) {
+func (o *queryOperator) readCell(r *codec.Reader, id int32, hasArrivals bool) {
 	a := o.groups
 	first, length := r.Varint(), r.Uvarint()
 	r.Require(id != none && first >= -2*timeMsMax && first <= timeMsMax && length <= 2*timeMsMax)
@@ -171,7 +126,7 @@ func (o *queryOperator) readCell(r *codec.Reader, id int32) {
 		var sum accumulator
 		op := o.q.measures[i].op
 		sum.restore(r, &o.scan, op)
-		if a.upgraded && op.ranks() {
+		if hasArrivals && op.ranks() {
 			sum.arrival = r.Uvarint()
 		}
 		a.cells.store(c, i, &sum)
@@ -245,7 +200,6 @@ func (o *queryOperator) appendHead(b []byte) []byte {
 func (o *queryOperator) Load(piece []byte) (last bool, err error) {
 	r := codec.NewReader(piece)
 	if !o.isLoading() {
-		o.Upgrade()
 		o.readHead(&r)
 	}
 	for o.isLoading() && r.Len() > 0 {
@@ -256,7 +210,7 @@ func (o *queryOperator) Load(piece []byte) (last bool, err error) {
 		if length := r.Uvarint(); length > 0 {
 			o.loading = o.readGroup(&r, length-1)
 		}
-		o.readCell(&r, o.loading)
+		o.readCell(&r, o.loading, true)
 		o.unloaded--
 	}
 	if !r.Done() {

@@ -47,14 +47,15 @@ func (f *continuous) push(m *Message) {
 	}
 }
 
-// restart saves and restores the operator.
+// restart restores the operator from its whole state. Its windows must not share cells.
 func (f *continuous) restart() {
 	f.t.Helper()
-	state := f.op.AppendState([]byte("before"))[len("before"):]
+	state := wholeState(f.op)
 	again, err := f.q.Operator()
 	if err != nil {
 		f.t.Fatal(err)
 	}
+	shareCells(again, false)
 	kept := bytes.Clone(state)
 	if err := again.Restore(state); err != nil {
 		f.t.Fatalf("%x: %v", state, err)
@@ -62,7 +63,7 @@ func (f *continuous) restart() {
 	for i := range state {
 		state[i] = 0xEE
 	}
-	if got := again.AppendState(nil); !bytes.Equal(got, kept) {
+	if got := wholeState(again); !bytes.Equal(got, kept) {
 		f.t.Fatalf("a state that was restored is another:\n%x\n%x", kept, got)
 	}
 	if had, has := f.op.(*queryOperator).groups, again.(*queryOperator).groups; had != nil &&
@@ -143,17 +144,21 @@ func TestContinuousEqualsBatch(t *testing.T) {
 			slices.SortStableFunc(want, func(a, b string) int { return int(endOf(t, a) - endOf(t, b)) })
 		}
 		plain, broken := runContinuous(t, q), runContinuous(t, q)
+		sharing := runContinuous(t, q)
+		shareCells(plain.op, false)
+		shareCells(broken.op, false)
 		for _, m := range append(messages, &Message{Offset: 1e9, Value: []byte(`{"ts":1000000000,"s":"c"}`)}) {
 			plain.push(m)
 			broken.push(m)
+			sharing.push(m)
 			if rng.IntN(10) == 0 {
 				broken.restart()
 			}
-			if a, b := plain.op.AppendState(nil), broken.op.AppendState(nil); !bytes.Equal(a, b) {
+			if a, b := wholeState(plain.op), wholeState(broken.op); !bytes.Equal(a, b) {
 				t.Fatalf("seed %d case %d: states differ:\n%x\n%x", seed, n, a, b)
 			}
 		}
-		if got := plain.text(); !slices.Equal(got, want) {
+		if got := sharing.text(); !slices.Equal(got, want) || !slices.Equal(plain.text(), want) {
 			t.Fatalf("seed %d case %d: %s\ngot  %s\nwant %s",
 				seed, n, window, strings.Join(got, "\n     "), strings.Join(want, "\n     "))
 		}
@@ -196,60 +201,9 @@ func TestClosedWindowsAreForgotten(t *testing.T) {
 		if a.groups.slots.len > 30 || a.cells.cells.len > 80 || a.closing.cap > 32 {
 			t.Errorf("%s: %d groups, %d cells, %d", window, a.groups.slots.len, a.cells.cells.len, a.closing.cap)
 		}
-		if n := len(f.op.AppendState(nil)); n > 4000 {
+		if n := len(wholeState(f.op)); n > 4000 {
 			t.Errorf("%s: the state has %d bytes", window, n)
 		}
-	}
-}
-
-// TestOpenWindowsAreBounded: each user is in 360 windows that slide, so a few thousand new ones are gigabytes. What may
-// be saved fits, and what is far from it ends the query before it takes the memory.
-func TestOpenWindowsAreBounded(t *testing.T) {
-	testkit.Slow(t)
-	measures := `{"op":"count"},{"op":"max","field":"name"}`
-	for i := range 30 {
-		measures += fmt.Sprintf(`,{"op":"sum","field":"n%d"}`, i)
-	}
-	q := compiled(t, `"window":{"type":"hopping","size_ms":3600000,"advance_ms":10000},`+
-		`"aggregate":{"group_by":["user"],"measures":[`+measures+`]}`)
-	f := runContinuous(t, q)
-	user := func(i int) *Message {
-		return &Message{
-			Offset: uint64(i), TimeMs: 1_700_000_000_000,
-			Value: fmt.Appendf(nil, `{"user":%d,"n1":%d,"name":"%d"}`, i, i, i),
-		}
-	}
-	users := 0
-	for ; users < 30; users++ {
-		f.push(user(users))
-	}
-	f.restart()
-	var err error
-	for ; err == nil && users < 20_000; users++ {
-		err = f.op.Push(0, user(users), func(Row) {})
-	}
-	a := f.op.(*queryOperator).groups
-	if err == nil || !strings.Contains(err.Error(), "state too large") || a.countedBytes() > 300<<20 {
-		t.Errorf("%d users in %d windows take %d bytes: %v", users, a.cells.count, a.countedBytes(), err)
-	}
-}
-
-// TestABurstGoesThrough: what is remembered is saved once in 65 steps of 2048 messages, so a nightly import with a
-// key for each message may be over by then.
-func TestABurstGoesThrough(t *testing.T) {
-	testkit.Slow(t)
-	const count = 50_000
-	f := runContinuous(t, compiled(t, `"window":{"size_ms":60000},"aggregate":{"group_by":["shop","customer","order"],
-		"measures":[{"op":"count"},{"op":"sum","field":"n"},{"op":"avg","field":"n"},{"op":"min","field":"at"},{"op":"max","field":"at"}]}`))
-	for i := range count {
-		f.push(&Message{
-			Value: fmt.Appendf(nil,
-				`{"shop":"%036d","customer":"%036d","order":"%036d","n":1,"at":"2026-01-01T00:00:00Z"}`, i%9, i%99, i),
-		})
-	}
-	f.push(&Message{TimeMs: 60_000, Value: []byte(`{}`)})
-	if len(f.rows) != count {
-		t.Errorf("%d rows", len(f.rows))
 	}
 }
 
@@ -331,7 +285,7 @@ func TestStatesThatAreRefused(t *testing.T) {
 			Value: fmt.Appendf(nil, `{"g":[%d],"a":%d.5,"s":{"a":"%d"}}`, i%3, i, i),
 		})
 	}
-	state := f.op.AppendState(nil)
+	state := wholeState(f.op)
 	for _, other := range []string{
 		strings.Replace(query, "10", "20", 1), strings.Replace(query, `"g"`, `"h"`, 1),
 		strings.Replace(query, "sum", "avg", 1), `"window":{"size_ms":10}`,
@@ -363,13 +317,14 @@ func FuzzRestore(f *testing.F) {
 		if err != nil {
 			f.Fatal(err)
 		}
+		shareCells(op, false)
 		for i := range 8 {
 			value := fmt.Appendf(nil, `{"g":%d,"a":%d.5,"s":["%d"]}`, i%3, i, i)
 			if err := op.Push(0, &Message{Offset: uint64(i), TimeMs: uint64(i), Value: value},
 				func(Row) {}); err != nil {
 				f.Fatal(err)
 			}
-			f.Add(op.AppendState(nil))
+			f.Add(wholeState(op))
 		}
 	}
 	f.Fuzz(func(t *testing.T, state []byte) {
@@ -387,7 +342,7 @@ func FuzzRestore(f *testing.F) {
 			if op.Restore(state) != nil {
 				continue
 			}
-			kept := op.AppendState(nil)
+			kept := wholeState(op)
 			again, _ := q.Operator()
 			if err := again.Restore(kept); err != nil {
 				t.Fatalf("%x is taken, and becomes %x, which is not: %v", state, kept, err)
@@ -416,7 +371,7 @@ func TestStateIsAsWritten(t *testing.T) {
 	const want = "016ccf593b1f2cf77001ce0104030100" +
 		"02050701610201c601000100000000000000000000000000000000000000000000000a030100000000000000" +
 		"01c80103020200fcffffffffffff7f000100000000000000000001000000000000e03f0000b2d3595bf08609035b315d"
-	if got := hex.EncodeToString(f.op.AppendState(nil)); got != want {
+	if got := hex.EncodeToString(wholeState(f.op)); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 	f.restart()

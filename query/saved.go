@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	savedVersion      = 3 // of what Save writes; AppendState has used the lower ones
+	savedVersion      = 3 // of what Save writes; Restore takes the lower ones
 	savedStartBytes   = 1 + 8
 	savedHeadBytesMax = 128
 )
@@ -55,12 +55,6 @@ func readSavedStart(r *codec.Reader, m meaning) {
 func uvarintBytes(n uint64) int { return (bits.Len64(n|1) + 6) / 7 }
 
 func varintBytes(n int64) int { return uvarintBytes(uint64(n<<1 ^ n>>63)) }
-
-func mustNotBeUpgraded(upgraded bool) {
-	if upgraded {
-		panic("bug: the state of an upgraded operator has no single-piece format")
-	}
-}
 
 // pathAt is the path of the field in that place as text, or "" for the place -1.
 func (f *fieldSet) pathAt(place int) string {

@@ -136,7 +136,6 @@ func newSelectJoinOperator(p *Program, rest *queryOperator) *selectJoinOperator 
 	o := &selectJoinOperator{joinOperator: newJoinOperator(p.join), rest: rest}
 	o.emit, o.proceeds = o.takePair, o.withinWork
 	o.feed(rest.sql)
-	o.Upgrade()
 	return o
 }
 

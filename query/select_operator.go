@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Operator makes the statement run continuously, with the tables of NewTables. It is upgraded from the start. The error
-// is a *RequestError: rows would have to be updated later.
+// Operator makes the statement run continuously, with the tables of NewTables. The error is a *RequestError: rows would
+// have to be updated later.
 func (p *Program) Operator(tables []*LookupTable) (Operator, error) {
 	if err := p.checkContinuous(); err != nil {
 		return nil, err
@@ -15,10 +15,9 @@ func (p *Program) Operator(tables []*LookupTable) (Operator, error) {
 	o := &queryOperator{evaluator: newSelectEvaluator(p, tables, counts)}
 	if p.Grouped {
 		o.groups = newAggregation(p.query)
-		o.groups.continuous = true
+		o.groups.continuous, o.groups.sharesCells = true, true
 		o.closed = newClosedRows(p, counts)
 	}
-	o.Upgrade()
 	if p.join != nil {
 		o.started, o.newest = true, -timeMsMax // a state with cells must have a time
 		return newSelectJoinOperator(p, o), nil

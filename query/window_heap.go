@@ -93,7 +93,7 @@ func leadingText(key []byte) []byte {
 func (a *aggregation) schedule(id int32) {
 	s, root := &a.cells, a.groups.at(id).root
 	c := s.head(root)
-	if a.upgraded && !a.q.window.sessions() {
+	if a.sharesCells && !a.q.window.sessions() {
 		a.near = s.appendUntil(a.near[:0], root, s.at(c).last+a.spread())
 		for _, other := range a.near {
 			if s.at(other).first < s.at(c).first {

@@ -29,12 +29,12 @@ func (n *Node) withIssuerKeys(files bulkOpener) bulkOpener {
 }
 
 // AskIssuerKeys asks all other members at once, and calls got concurrently with their answers. It leaves out those that
-// are down or not upgraded, which the cluster's status reports.
+// are down, which the cluster's status reports.
 func (n *Node) AskIssuerKeys(ctx context.Context, got func(node string, keys []byte)) {
 	var pulls sync.WaitGroup
 	for _, s := range n.members.all() {
 		id := string(s.ID)
-		if minor, known := n.peers.minor(id); id == n.o.NodeID || (known && minor < transport.MinorLogins) {
+		if id == n.o.NodeID {
 			continue
 		}
 		pulls.Go(func() {

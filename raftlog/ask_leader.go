@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"fmt"
 	"io"
 
 	"github.com/hashicorp/raft"
@@ -13,7 +12,7 @@ import (
 )
 
 // LeaderTask is a write that a node needs of the leader in order to erase its own files. It is pulled like a file of
-// that name, which holds an index of 8 bytes. An older version declines.
+// that name, which holds an index of 8 bytes.
 type LeaderTask string
 
 // The tasks.
@@ -48,9 +47,6 @@ func (n *Node) AskLeader(ctx context.Context, task LeaderTask) (index uint64, er
 	addr, id := n.raft.LeaderWithID()
 	if id == "" || string(id) == n.o.NodeID {
 		return 0, ErrNotLeader
-	}
-	if minor, _ := n.peers.minor(string(id)); minor < int(FeatureErase) {
-		return 0, fmt.Errorf("the leader, %s, is not upgraded", id)
 	}
 	in, _, err := n.transport.Pull(ctx, id, string(addr), string(task), 0)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"ayder/raftlog/internal/transport"
 )
 
-// unusedGroupsName is pulled like a file, and holds Options.UnusedGroups, one per line. An older version refuses it.
+// unusedGroupsName is pulled like a file, and holds Options.UnusedGroups, one per line.
 const unusedGroupsName = "unused-groups"
 
 type bulkOpener = func(peer transport.Hello, name string, offset int64) (io.ReadCloser, int64, error)
@@ -36,7 +36,7 @@ func (n *Node) UnusedElsewhere(ctx context.Context, groups []string) ([]string, 
 		}
 		unused, err := n.pullUnusedGroups(ctx, s)
 		if err != nil {
-			return nil, fmt.Errorf("%s may be down, or not upgraded: %w", s.ID, err)
+			return nil, fmt.Errorf("%s may be down: %w", s.ID, err)
 		}
 		groups = slices.DeleteFunc(groups, func(name string) bool { return !unused[name] })
 	}

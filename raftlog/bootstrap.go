@@ -111,15 +111,9 @@ func (b *bootstrapper) probePeers() error {
 }
 
 func (b *bootstrapper) probePeer(addr string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
-	defer cancel()
-	conn, err := b.o.Dial(ctx, addr)
-	if err != nil {
-		return nil // nobody is there yet
-	}
 	own := b.hello()
 	own.Founding = true // and in no cluster yet: nobody is to remember this directory, which may be given up
-	peer, err := transport.Probe(ctx, conn, own)
+	peer, err := probe(b.o, addr, own)
 	switch {
 	case errors.Is(err, transport.ErrRefused):
 		return err
@@ -127,4 +121,15 @@ func (b *bootstrapper) probePeer(addr string) error {
 		return fmt.Errorf("node %q belongs to a cluster", peer.NodeID)
 	}
 	return nil
+}
+
+// probe returns the hello of the node at an address.
+func probe(o *Options, addr string, own transport.Hello) (transport.Hello, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
+	defer cancel()
+	conn, err := o.Dial(ctx, addr)
+	if err != nil {
+		return transport.Hello{}, err
+	}
+	return transport.Probe(ctx, conn, own)
 }

@@ -29,7 +29,7 @@ type space struct {
 	peers map[raft.ServerID]aof.Shortage // only those that are short
 }
 
-// memoryFullBit goes with the aof.Shortage in a heartbeat's response. Versions before 1.8 read only the lowest byte.
+// memoryFullBit goes with the aof.Shortage in a heartbeat's response.
 const memoryFullBit = 1 << 8
 
 func (n *Node) reportShortage() uint64 {

@@ -200,7 +200,7 @@ func (n *Node) hello() transport.Hello {
 	h := transport.Hello{
 		Cluster: n.identity.clusterID(), Incarnation: idBytes(s.Incarnation), Founding: s.Founding,
 		NodeID: p.ID, RaftAddr: p.RaftAddr, HTTPAddr: p.HTTPAddr,
-		HTTPSAddr: p.HTTPSAddr, Priority: p.Priority, Version: transport.Version,
+		HTTPSAddr: p.HTTPSAddr, Priority: p.Priority, Version: transport.VersionMajor<<16 | uint32(n.o.Version),
 		KafkaAddr: p.KafkaAddr, KafkaTLSAddr: p.KafkaTLSAddr, KafkaInternalAddr: p.KafkaInternalAddr,
 		KafkaRack: p.KafkaRack,
 		Times:     n.leases.times(), ClockMs: n.clockSkew.nowMs(), Configuration: s.newestConfiguration(),
@@ -211,8 +211,20 @@ func (n *Node) hello() transport.Hello {
 	return h
 }
 
-// accept checks a peer's identity and then takes over what its hello says.
+// recheck judges an accepted peer again before each request, in either direction. So a node gets no entry that it
+// cannot apply, even if the cluster's version has risen since its hello.
+func (n *Node) recheck(peer *transport.Hello, entries bool) error {
+	if err := n.checkVersion(peer); err != nil {
+		return err
+	}
+	return n.identity.recheck(peer, entries)
+}
+
+// accept checks a peer's version and identity, and then takes over what its hello says.
 func (n *Node) accept(peer transport.Hello) error {
+	if err := n.checkVersion(&peer); err != nil {
+		return err
+	}
 	if err := n.identity.check(peer); err != nil {
 		return err
 	}

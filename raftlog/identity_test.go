@@ -67,7 +67,9 @@ func TestVotesOfANodeThatBelongsNowhere(t *testing.T) {
 		if vote("n1") == nil {
 			t.Fatal("a vote for anybody")
 		}
-		some := transport.Hello{NodeID: "n1", RaftAddr: "a:1", Cluster: [16]byte{1}, Incarnation: [16]byte{2}}
+		some := transport.Hello{
+			Version: transport.Version, NodeID: "n1", RaftAddr: "a:1", Cluster: [16]byte{1}, Incarnation: [16]byte{2},
+		}
 		if err := m.node.accept(some); err != nil || vote("n1") == nil {
 			t.Fatal("a vote for a member of a cluster that exists", err)
 		}
@@ -90,7 +92,8 @@ func TestIncarnationsAreRemembered(t *testing.T) {
 			t.Fatal(err)
 		}
 		peer := transport.Hello{
-			NodeID: "n9", RaftAddr: "a:1", Cluster: m.node.identity.clusterID(), Incarnation: [16]byte{2},
+			Version: transport.Version,
+			NodeID:  "n9", RaftAddr: "a:1", Cluster: m.node.identity.clusterID(), Incarnation: [16]byte{2},
 		}
 		other := peer
 		other.Incarnation = [16]byte{3}
@@ -188,7 +191,8 @@ func TestAnIncarnationIsRememberedAtTheFirstMeeting(t *testing.T) {
 		go func() { ended <- m.node.Add(context.Background(), Peer{ID: "n9", RaftAddr: inside}) }()
 		testkit.Eventually(t, "a member", func() bool { return m.node.members.has("n9") })
 		peer := transport.Hello{
-			NodeID: "n9", RaftAddr: inside, Cluster: m.node.identity.clusterID(), Incarnation: [16]byte{2},
+			Version: transport.Version,
+			NodeID:  "n9", RaftAddr: inside, Cluster: m.node.identity.clusterID(), Incarnation: [16]byte{2},
 		}
 		err := m.node.accept(peer)
 		busy.reopen()
@@ -202,18 +206,13 @@ func TestAnIncarnationIsRememberedAtTheFirstMeeting(t *testing.T) {
 	})
 }
 
-// What an older node's hello does not say, the configuration knows; what a node says of itself counts more.
+// What a node says of itself counts more than the settings.
 func TestWhatAHelloTeaches(t *testing.T) {
 	r := newKnownPeers("n1", []Peer{{ID: "n2", HTTPAddr: "a:1", HTTPSAddr: "a:2"}})
-	h := transport.Hello{NodeID: "n2", RaftAddr: "b:3", HTTPAddr: "b:1", Version: transport.VersionMajor << 16}
+	h := transport.Hello{NodeID: "n2", RaftAddr: "b:3", HTTPAddr: "b:1", HTTPSAddr: "b:2"}
 	r.update(&h)
-	if p := r.peer("n2"); p != (Peer{ID: "n2", RaftAddr: "b:3", HTTPAddr: "b:1", HTTPSAddr: "a:2"}) {
-		t.Errorf("from an older node: %+v", p)
-	}
-	h.Version, h.HTTPSAddr = transport.VersionMajor<<16|transport.MinorHTTPS, "b:2"
-	r.update(&h)
-	if p := r.peer("n2"); p.HTTPSAddr != "b:2" {
-		t.Errorf("from a newer node: %+v", p)
+	if p := r.peer("n2"); p != (Peer{ID: "n2", RaftAddr: "b:3", HTTPAddr: "b:1", HTTPSAddr: "b:2"}) {
+		t.Errorf("%+v", p)
 	}
 	h.HTTPSAddr = ""
 	r.update(&h)
@@ -244,10 +243,7 @@ func TestFollowersWithKafkaAddressesGreetEachOther(t *testing.T) {
 		followers := c.others(c.leader())
 		n, other := followers[0].node, followers[1]
 		testkit.Eventually(t, "the other's address and version", func() bool {
-			return n.peers.peer(other.id).KafkaAddr == other.id+":9092" && n.AllSupport(FeatureQueues)
+			return n.peers.peer(other.id).KafkaAddr == other.id+":9092" && n.peers.version(other.id) == NewestVersion
 		})
-		if n.AllSupport(transport.VersionMinor + 1) {
-			t.Error("all know what no version has")
-		}
 	})
 }

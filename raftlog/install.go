@@ -41,12 +41,12 @@ type offer struct {
 	Index uint64         `json:"index"` // at which the files end
 	Term  uint64         `json:"term"`
 	Files []aof.FileInfo `json:"files"` // oldest segment first, the checkpoint last
-	// Peers are the incarnations that the leader knows, by node id (identity.adopt). An older version sends none.
+	// Peers are the incarnations that the leader knows, by node id (identity.adopt).
 	Peers map[string]string `json:"peers,omitempty"`
 	// HolesFrom is 0 unless a topic is or was compacted. Then the files may lack tombstones, and a log that begins
 	// after this index counts as having lost a file.
 	HolesFrom uint64 `json:"holes_from,omitempty"`
-	// Damaged says that some of the files are known to be. An older version does not say.
+	// Damaged says that some of the files are known to be.
 	Damaged bool `json:"damaged,omitempty"`
 }
 
@@ -183,7 +183,7 @@ func (s *sink) Close() error {
 // configuration, or it is a learner there and has not applied that configuration.
 //
 // Nor does a node keep its own if it may drop the oldest because it has missed that compaction was turned on. Among
-// holes, ayder check and older versions would take that for a loss. That is no reason to prefer damaged files, though.
+// holes, ayder check would take that for a loss. That is no reason to prefer damaged files, though.
 func (s *sink) fetch(leader Peer, o *offer) (*offer, error) {
 	in, kept := s.node.incoming, s.node.Applied()
 	stayed := slices.ContainsFunc(s.configuration.Servers, func(m raft.Server) bool {

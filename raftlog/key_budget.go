@@ -9,7 +9,7 @@ import (
 
 // keyBudget makes the nodes agree on the memory for idempotency keys, so that a retry is judged alike after a failover.
 // Followers tell their own in responses to heartbeats, and the leader tells the smallest in its heartbeats. Each node
-// then drops keys by itself. A log entry could not do that, because a node of an older version may lead.
+// then drops keys by itself.
 type keyBudget struct {
 	smallest atomic.Uint64 // as the leader has it; 0 if it has not said
 	peers    sync.Map      // raft.ServerID to what that follower has said since this node leads; 0 if nothing

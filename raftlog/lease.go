@@ -19,8 +19,7 @@ import (
 // followers' heartbeat timeouts would let a partitioned leader serve stale reads.
 //
 // So every node reports its timeout in its hello. For a node with a shorter timeout, the leader scales its lease down
-// in proportion. It does not rely at all on a node that reports none (an older version); if such nodes are needed for a
-// majority there is no lease, and reads ask the other nodes. A mismatch is logged once per pair of values.
+// in proportion. A mismatch is logged once per pair of values.
 //
 // A heartbeat timeout is a promise, and restarting with a shorter one must not break it. The last value is stored in
 // raft.state; if it is longer than the new one, the node waits that long before it listens and can vote.
@@ -46,11 +45,8 @@ func (l *leases) times() transport.Times {
 
 // leaseFrom is how long a lease is that counts on a node's word.
 func leaseFrom(own, peer transport.Times) time.Duration {
-	switch {
-	case peer.HeartbeatTimeout >= own.HeartbeatTimeout:
+	if peer.HeartbeatTimeout >= own.HeartbeatTimeout {
 		return own.Lease
-	case peer.HeartbeatTimeout <= 0:
-		return 0
 	}
 	return time.Duration(float64(own.Lease) * float64(peer.HeartbeatTimeout) / float64(own.HeartbeatTimeout))
 }
@@ -82,9 +78,6 @@ func (l *leases) observe(peer transport.Hello) {
 		return
 	}
 	switch said := peer.Times; {
-	case said.HeartbeatTimeout <= 0:
-		l.o.Logger.Warn("a node does not report its heartbeat timeout: leases will not rely on it, "+
-			"and reads will ask the other nodes", "peer", peer.NodeID)
 	case said.Lease > own.HeartbeatTimeout:
 		l.o.Logger.Warn("a node's lease is longer than this node's heartbeat timeout and will be shortened; "+
 			"use the same settings on all nodes",

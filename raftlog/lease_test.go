@@ -41,7 +41,7 @@ func TestTheLeaseIsAsLongAsTheOthersTimeoutAllows(t *testing.T) {
 	}
 }
 
-// What differs is logged with both values, once; a hello of an older version is understood, and counts for nothing.
+// What differs is logged with both values, once.
 func TestDifferentTimesAreLogged(t *testing.T) {
 	onCluster(t, 1, func(t *testing.T, c *testCluster) {
 		m := c.members[0]
@@ -50,8 +50,7 @@ func TestDifferentTimesAreLogged(t *testing.T) {
 		m.start(true)
 		c.leader()
 		said := transport.Hello{
-			Cluster: m.node.identity.clusterID(), NodeID: "old",
-			Version: transport.VersionMajor<<16 | transport.MinorTimes - 1,
+			Cluster: m.node.identity.clusterID(), Version: transport.Version,
 		}
 		patient := said
 		hasty := said
@@ -59,13 +58,13 @@ func TestDifferentTimesAreLogged(t *testing.T) {
 		patient.NodeID, patient.Times = "patient", times(4000, 3900)
 		hasty.NodeID, hasty.Times = "hasty", times(90, 60)
 		same.NodeID, same.Times = "same", m.node.leases.times()
-		for _, h := range []transport.Hello{said, patient, hasty, same, said, patient, hasty, same} {
+		for _, h := range []transport.Hello{patient, hasty, same, patient, hasty, same} {
 			if err := m.node.accept(h); err != nil {
 				t.Fatal(err)
 			}
 		}
 		for id, want := range map[raft.ServerID]time.Duration{
-			"old": 0, "patient": leaseDefault, "hasty": 60 * ms, "same": leaseDefault,
+			"patient": leaseDefault, "hasty": 60 * ms, "same": leaseDefault,
 			"never met": 0, "n1": leaseDefault,
 		} {
 			if got := m.node.leases.durationFor(id); got != want {
@@ -75,7 +74,7 @@ func TestDifferentTimesAreLogged(t *testing.T) {
 		m.stop()
 		for _, line := range []string{
 			`peer=patient "its raft-lease-ms"=3900 "raft-heartbeat-ms here"=300`,
-			`peer=hasty "its raft-heartbeat-ms"=90 "raft-heartbeat-ms here"=300`, "peer=old",
+			`peer=hasty "its raft-heartbeat-ms"=90 "raft-heartbeat-ms here"=300`,
 		} {
 			if n := strings.Count(log.String(), line); n != 1 {
 				t.Errorf("%d times %s in\n%s", n, line, log.String())

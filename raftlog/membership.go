@@ -150,6 +150,9 @@ func (m *membership) add(p Peer) error {
 	if p.ID == "" || p.RaftAddr == "" {
 		return fmt.Errorf("%w: a member needs an id and an address", ErrConflict)
 	}
+	if err := m.checkNewcomer(p); err != nil {
+		return err
+	}
 	member, err := m.status(p.ID)
 	switch {
 	case err == nil && member.Voter:
@@ -157,12 +160,27 @@ func (m *membership) add(p Peer) error {
 			ErrConflict, p.ID)
 	case err != nil: // what an earlier disk of that name held is gone
 		n.transport.Matches().Reset(raft.ServerID(p.ID))
+		n.peers.versions.Delete(p.ID)
 	}
 	added := n.raft.AddNonvoter(raft.ServerID(p.ID), raft.ServerAddress(p.RaftAddr), 0, changeTimeout)
 	if err := m.await(added); err != nil {
 		return err
 	}
 	n.peers.add(p)
+	return nil
+}
+
+// checkNewcomer refuses a node that is too old. One that does not run yet can be added, and is judged by its hello.
+func (m *membership) checkNewcomer(p Peer) error {
+	n := m.node
+	if n.raft.State() != raft.Leader {
+		return ErrNotLeader
+	}
+	if peer, err := probe(&n.o, p.RaftAddr, n.hello()); err == nil {
+		if err := n.checkVersion(&peer); err != nil {
+			return fmt.Errorf("%w: %w", ErrConflict, err)
+		}
+	}
 	return nil
 }
 

@@ -47,6 +47,7 @@ func (n *Node) monitor() {
 		if i%priorityTicks == 0 {
 			better.check(n)
 			n.members.correctAddress()
+			n.raiseVersion()
 		}
 	}
 }

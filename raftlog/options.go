@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net"
@@ -23,7 +24,7 @@ type Peer struct {
 	HTTPSAddr string
 	// These are the same for Kafka's clients, by listener. Only the node itself can tell them (peers_hello.go).
 	KafkaAddr, KafkaTLSAddr, KafkaInternalAddr string
-	// KafkaRack is the rack whose consumers it serves as a follower; empty: its version serves none.
+	// KafkaRack is the rack whose consumers it serves as a follower.
 	KafkaRack string
 
 	Priority int // the highest leads, if it can
@@ -105,6 +106,14 @@ type Options struct {
 	KeyBytes   uint64
 	OnKeyBytes func(bytes uint64)
 
+	// Version is what this node speaks; 0: NewestVersion. Release names this program to nodes that speak less.
+	Version Version
+	Release string
+	// LoggedVersion returns the cluster's version as this node has applied it. RaiseVersion asks the leader to log a
+	// higher one, again and again until it has. Neither may block. If they are nil, the version never rises.
+	LoggedVersion func() Version
+	RaiseVersion  func(Version)
+
 	Logger *slog.Logger
 	Slow   *slow.Log // learns how long the followers take; may be nil
 
@@ -124,6 +133,10 @@ func NewWindow(most int) *congestion.Window { return congestion.New(entriesInFli
 func (o *Options) setDefaults() {
 	if o.Window == nil {
 		o.Window = NewWindow(1)
+	}
+	o.Version = cmp.Or(o.Version, NewestVersion)
+	if o.LoggedVersion == nil {
+		o.LoggedVersion, o.RaiseVersion = func() Version { return OldestVersion }, func(Version) {}
 	}
 	for _, d := range []struct {
 		p *time.Duration

@@ -11,9 +11,9 @@ import (
 // knownPeers holds the addresses, priorities and versions of all nodes, this one included. It begins with this node's
 // settings, and takes over what each node says of itself.
 type knownPeers struct {
-	self   string
-	listed []Peer   // in the settings
-	minors sync.Map // node id to the minor version of its last hello
+	self     string
+	listed   []Peer   // in the settings
+	versions sync.Map // node id to the Version of its last hello
 
 	mu    sync.Mutex
 	known map[string]Peer // by id
@@ -36,7 +36,7 @@ func (r *knownPeers) peer(id string) Peer {
 	return p
 }
 
-// update takes over what a peer says of itself. If its version reports no HTTPS address, the known one stays.
+// update takes over what a peer says of itself.
 func (r *knownPeers) update(h *transport.Hello) {
 	p := Peer{ID: h.NodeID, RaftAddr: h.RaftAddr, HTTPAddr: h.HTTPAddr, HTTPSAddr: h.HTTPSAddr, Priority: h.Priority}
 	p.KafkaAddr = h.KafkaAddr
@@ -45,11 +45,8 @@ func (r *knownPeers) update(h *transport.Hello) {
 	p.KafkaRack = h.KafkaRack
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if h.Minor() < transport.MinorHTTPS {
-		p.HTTPSAddr = r.known[p.ID].HTTPSAddr
-	}
 	r.known[p.ID] = p
-	r.minors.Store(p.ID, int(h.Minor()))
+	r.versions.Store(p.ID, Version(h.Minor()))
 }
 
 // add enters a new member, unless its addresses are known already.
@@ -61,11 +58,11 @@ func (r *knownPeers) add(p Peer) {
 	}
 }
 
-// minor returns the minor version of a node's last hello; heard is false if there was none.
-func (r *knownPeers) minor(id string) (minor int, known bool) {
-	stored, known := r.minors.Load(id)
-	minor, _ = stored.(int)
-	return minor, known
+// version returns that of a node's last hello, or 0 if there was none.
+func (r *knownPeers) version(id string) Version {
+	stored, _ := r.versions.Load(id)
+	v, _ := stored.(Version)
+	return v
 }
 
 // addressesOf returns where this node's settings have another node, and where that one says that it is.

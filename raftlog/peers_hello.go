@@ -14,7 +14,7 @@ func (n *Node) exchangeHellos() {
 	}
 	for n.sleep(helloInterval) {
 		for _, s := range n.members.all() {
-			if _, known := n.peers.minor(string(s.ID)); !known && string(s.ID) != n.o.NodeID {
+			if n.peers.version(string(s.ID)) == 0 && string(s.ID) != n.o.NodeID {
 				n.transport.ExchangeHellos(s)
 			}
 		}

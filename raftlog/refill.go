@@ -24,8 +24,7 @@ import (
 // The node votes and stands for election as always. An election compares the ends of logs, and this one ends where it
 // did. A leader needs only the state, which it has; what it cannot read, it refills like any node.
 //
-// An excerpt is pulled like a file, by the name excerptName. An older version declines that, and the damage then stays
-// until a member has been upgraded.
+// An excerpt is pulled like a file, by the name excerptName.
 //
 //	| last index 8 | reduced as of 8 | frames
 //

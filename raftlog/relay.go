@@ -16,9 +16,6 @@ func (n *Node) Relay(ctx context.Context, request []byte) ([]byte, error) {
 	if !ok {
 		return nil, ErrNotLeader
 	}
-	if minor, _ := n.peers.minor(leader.ID); minor < transport.MinorRecovery { // spare it the connection
-		return nil, fmt.Errorf("the leader, %s, is not upgraded", leader.ID)
-	}
 	for _, s := range n.members.all() {
 		if string(s.ID) == leader.ID { // the pool of connections goes by the configuration's addresses
 			return n.transport.Relay(ctx, s.ID, s.Address, request)

@@ -142,8 +142,6 @@ func encodeState(s *state) ([]byte, error) {
 	}
 	size := stateBytesMin
 	for size < checksumLineBytes+len(body) {
-		// Never 64 KiB: versions that keep one copy erase a reserve of any other size, so a downgrade leaves no stale
-		// vote in it.
 		size *= 4
 	}
 	body = append(body, bytes.Repeat([]byte{' '}, size-checksumLineBytes-len(body))...)

@@ -20,7 +20,7 @@ func (n *Node) newWiring() *wiring {
 	w.transport = transport.Options{
 		Listener: o.Listener, Dial: o.Dial, Timeout: rpcTimeout, Logger: o.Logger,
 		InFlight: max(o.Window.Most(), entriesInFlightMin) + announcementsInFlight,
-		Self:     n.hello, Accept: n.accept, Recheck: n.identity.recheck,
+		Self:     n.hello, Accept: n.accept, Recheck: n.recheck,
 		Voters: n.members.voters, Member: n.members.hasAt, Addresses: n.peers.addressesOf, OnPeerGone: n.onPeerGone,
 		LocalDurable: o.Log.Durable, WaitDurable: n.thread.WaitDurable, ParallelSync: !o.SerialSync,
 		Write: n.thread.Write, ReadersWait: o.ReadersWait, CommitDelay: min(o.CommitTimeout, commitTimeoutDefault),

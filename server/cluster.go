@@ -71,6 +71,8 @@ func (cl *cluster) start(st *store, b *broker.Broker, backend string) error {
 		RunLeaderTask: st.maintenance.LeaderTasks(b), Cleared: st.maintenance.Cleared,
 		OfferFailed: st.maintenance.OfferFailed, IssuerKeys: cl.issuerKeys, ReadTierFile: st.readTierFile,
 		ExtraTimeout: cl.o.RaftExtraTimeout, ClockSkew: cl.o.ClockSkew,
+		Version: cl.o.raftVersion(), Release: cl.o.Version,
+		LoggedVersion: b.ClusterVersion, RaiseVersion: b.RaiseVersion,
 	})
 	return err
 }

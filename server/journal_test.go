@@ -126,7 +126,7 @@ func (j *journalStore) save(steps int) {
 	out, from := j.st.engine.TopicByID(1).Partition(0), j.progress().JournalNext
 	for i := range steps {
 		g := j.progress()
-		step := engine.PipelineStep{Pipeline: 1, Number: g.Steps, Journaled: true, Saved: i == steps-1, SavedFrom: from}
+		step := engine.PipelineStep{Pipeline: 1, Number: g.Steps, Saved: i == steps-1, SavedFrom: from}
 		step.Records = [][]byte{journalRecord(g.JournalNext)}
 		j.commit(out.Shard(), func(s *engine.Shard, b *record.Batch) error {
 			return s.Steps().Add(b, out, &step, []record.Record{{Value: []byte("row")}})

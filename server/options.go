@@ -64,11 +64,20 @@ type Options struct {
 	// Simulated keeps the server from reading its process and its machine: /proc and /sys, the limit of open files, and
 	// the statistics of Go's runtime. They would differ between two runs with one seed.
 	Simulated bool
+	// LaterRelease has the node claim the next version of the node protocol, so that a cluster's version can rise.
+	LaterRelease bool
 	// See raftlog.Options for these two.
 	RaftExtraTimeout func(leader string) time.Duration
 	ClockSkew        func() time.Duration
 
 	finishingRestore bool // the mark of an unfinished restore in the data directory is this start's own
+}
+
+func (o *Options) raftVersion() raftlog.Version {
+	if o.LaterRelease {
+		return raftlog.NewestVersion + 1
+	}
+	return raftlog.NewestVersion
 }
 
 // Network carries Raft's connections between nodes.
@@ -182,8 +191,8 @@ func (s *Server) brokerOptions() broker.Options {
 		Recovered: st.checkpoints.newest.Load(), Memory: c.Budget(), MemoryFull: st.memoryFull,
 		PipelineBytes: cmp.Or(s.o.PipelineBytes, c.PipelineBytes()),
 		ClockNotes:    st.loadClockNotes(), KeepClockNotes: st.keepClockNotes, UploadBytes: c.UploadBytes,
-		TagTopics: s.servesKafka(), RestoredTo: st.restoredTo(), CompressBatches: c.CompressBatches,
-		RunnersFit: broker.RunnersFor(c.HeapBytes()), ExplainMemory: s.explainMemory,
+		TagTopics: s.servesKafka(), RestoredTo: st.restoredTo(), CompressBatches: c.CompressBatches != "off",
+		RunnersFit: broker.RunnersFor(c.HeapBytes()), ExplainMemory: s.explainMemory, Version: s.o.raftVersion(),
 	}
 	o.Runners = map[string]broker.RunFunc{
 		broker.ScheduleKind: broker.RunSchedule, push.Kind: s.secrets.push.Run, link.Kind: s.secrets.links.Run,
@@ -199,8 +208,6 @@ func (s *Server) brokerOptions() broker.Options {
 	if cl := st.cluster; cl != nil { // its node does not exist yet, so no method value may be taken
 		o.Cluster, o.WriteDisks = cl, c.HA.WriteConcern
 		o.ClockCorrection = func() time.Duration { return cl.ClockCorrection() }
-		o.AllSupport = func(f raftlog.Feature) bool { return cl.AllSupport(f) }
-		o.AnyUnsupported = func(f raftlog.Feature) bool { return cl.AnyUnsupported(f) }
 		o.UnusedElsewhere = cl.unusedElsewhere
 	}
 	return o

@@ -25,7 +25,6 @@ func startCluster(t *testing.T, env ...string) (*servertest.Cluster, *node) {
 	c.Start(c.Nodes...)
 	c.Lead(c.Nodes[0])
 	n := &node{s, t, b, s.Connect(t)}
-	testkit.Eventually(t, "all nodes are known", func() bool { return n.call().RequireTiers() == nil })
 	return c, n
 }
 

@@ -17,9 +17,6 @@ func (s *Service) Set(c *broker.Call, topicOrGlob string, to *engine.TierSetting
 	if !s.HasStore() {
 		return problem.TierConflict.With("%s", reasonNoStore)
 	}
-	if err := c.RequireTiers(); err != nil {
-		return err
-	}
 	var topics []*engine.Topic
 	_, isGlob := engine.CutGlob(topicOrGlob)
 	if isGlob {

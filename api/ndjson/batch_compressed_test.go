@@ -62,7 +62,7 @@ func TestCompressedRowsTakeTheirPlaces(t *testing.T) {
 		m := got.Envelope(i, &record.Record{TimeMs: 1}, 0, true)
 		text += fmt.Sprintf("%d %s=%s %d %v; ", m.TimeMs, m.Key, m.Value, len(m.Headers), m.Null)
 	}
-	if want := "1 =b 0 false; 1 k=a 8 false; 9 = 0 false; 1 = 0 true; 7 =c 0 false; "; text != want || !got.HasNull {
+	if want := "1 =b 0 false; 1 k=a 8 false; 9 = 0 false; 1 = 0 true; 7 =c 0 false; "; text != want {
 		t.Errorf("%s, want %s", text, want)
 	}
 }

@@ -30,7 +30,6 @@ type Lines struct {
 	OneKey    bool            // some have Key, and none has another
 	Delayed   bool            // one of them has a time of delivery
 	InSeconds bool            // and seems to give it in seconds
-	HasNull   bool            // one of them has a null value
 	TextNull  bool            // one says "value":null without "null":true, which is stored as that text
 	keyed     bool            // one has a key
 	raw       bool            // see Raw
@@ -221,7 +220,6 @@ func (l *Lines) addEnvelope(number int, line []byte) error {
 
 func (l *Lines) note(r *record.Record) {
 	l.Delayed, l.InSeconds = l.Delayed || r.DeliverAtMs != 0, l.InSeconds || wire.LooksLikeSeconds(r.DeliverAtMs)
-	l.HasNull = l.HasNull || r.Null
 	if r.HasKey && !l.keyed {
 		l.Key = r.Key
 		l.OneKey = true

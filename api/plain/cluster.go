@@ -33,24 +33,25 @@ type selfAndClock struct {
 
 // clusterAnswer is the cluster as this node sees it.
 type clusterAnswer struct {
-	OK            ok             `json:"ok"`
-	NodeID        string         `json:"node_id"`
-	ClusterID     string         `json:"cluster_id,omitempty"`
-	Role          string         `json:"role"`
-	RoleCode      int            `json:"role_code"`
-	Term          uint64         `json:"term"`
-	FreshQuorum   bool           `json:"fresh_quorum"`
-	Leader        *leader        `json:"leader"`
-	CommitIndex   uint64         `json:"commit_index"`
-	AppliedIndex  uint64         `json:"applied_index"`
-	LastIndex     uint64         `json:"last_index"`
-	Lag           uint64         `json:"lag"`
-	CaughtUp      bool           `json:"caught_up"`
-	AgeMs         *int64         `json:"age_ms,omitempty"`
-	LostIndex     uint64         `json:"lost_index"`
-	WriteConcern  int            `json:"write_concern"`
-	Peers         []node         `json:"peers"`
-	LeaderChanges []leaderChange `json:"leader_changes,omitempty"`
+	OK             ok             `json:"ok"`
+	NodeID         string         `json:"node_id"`
+	ClusterID      string         `json:"cluster_id,omitempty"`
+	ClusterVersion string         `json:"cluster_version"`
+	Role           string         `json:"role"`
+	RoleCode       int            `json:"role_code"`
+	Term           uint64         `json:"term"`
+	FreshQuorum    bool           `json:"fresh_quorum"`
+	Leader         *leader        `json:"leader"`
+	CommitIndex    uint64         `json:"commit_index"`
+	AppliedIndex   uint64         `json:"applied_index"`
+	LastIndex      uint64         `json:"last_index"`
+	Lag            uint64         `json:"lag"`
+	CaughtUp       bool           `json:"caught_up"`
+	AgeMs          *int64         `json:"age_ms,omitempty"`
+	LostIndex      uint64         `json:"lost_index"`
+	WriteConcern   int            `json:"write_concern"`
+	Peers          []node         `json:"peers"`
+	LeaderChanges  []leaderChange `json:"leader_changes,omitempty"`
 	*selfAndClock
 }
 
@@ -123,6 +124,7 @@ func ClusterMetrics(r *Request) (_ any, err error) {
 		CommitIndex: st.CommitIndex, AppliedIndex: st.AppliedIndex, LastIndex: st.LastIndex, Lag: st.Lag(),
 		CaughtUp: st.CaughtUp, LostIndex: st.Lost, WriteConcern: st.WriteDisks, Peers: nodesOf(st),
 		LeaderChanges: leaderChangesOf(st), ClusterID: st.Cluster,
+		ClusterVersion: r.Server.Broker.ClusterVersion().String(),
 	}
 	if age, known := r.Server.Broker.Age(); known {
 		a.AgeMs = new(age.Milliseconds())
@@ -185,6 +187,8 @@ func (a *clusterAnswer) text() (b []byte) {
 	if l := a.Leader; l != nil {
 		b = fmt.Appendf(b, "ramforge_ha_leader_info{node=%s,http_addr=%s} 1\n", label(l.NodeID), label(l.HTTPAddr))
 	}
+	gauge("cluster_version_info", "The version of the node protocol that all members speak; always 1.")
+	b = fmt.Appendf(b, "ramforge_ha_cluster_version_info{version=%s} 1\n", label(a.ClusterVersion))
 	all, known := a.Peers, slices.DeleteFunc(slices.Clone(a.Peers), func(n node) bool { return !n.ProgressKnown })
 	each(known, "match_index", "Index up to which the node's log matches the leader's.",
 		func(n node) any { return n.MatchIndex })

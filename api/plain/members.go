@@ -1,7 +1,6 @@
 package plain
 
 import (
-	"cmp"
 	"encoding/json"
 	"math"
 	"slices"
@@ -145,7 +144,7 @@ func (q *joinRequest) check(r *Request) (m engine.Member, err error) {
 			return m, problem.BadJSON.With("give either topics or a pattern")
 		}
 		m.Pattern, err = r.Pattern(*q.Pattern)
-		return m, cmp.Or(err, r.Server.Broker.RequirePatterns(), r.Server.Broker.RequireExclusions(*q.Pattern))
+		return m, err
 	}
 	if len(q.Topics) < 1 || len(q.Topics) > engine.GroupTopicsMax {
 		return m, problem.BadJSON.With("topics must be a list of 1 to %d names; for more, give a pattern",

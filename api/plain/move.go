@@ -283,9 +283,6 @@ func StepMove(r *Request) (any, error) {
 
 func (q *moveStep) close(r *Request, topic string) error {
 	site, err := r.Site()
-	if err == nil && q.To != "" {
-		err = r.Server.Broker.RequireMoves()
-	}
 	if err != nil {
 		return err
 	}
@@ -313,7 +310,7 @@ func (q *moveStep) close(r *Request, topic string) error {
 
 // create makes a topic that deletes nothing until the move is finished, so that its messages can be counted.
 func (q *moveStep) create(r *Request, topic string) error {
-	if err := cmp.Or(q.Settings.check(), r.Server.Broker.RequireMoves()); err != nil {
+	if err := q.Settings.check(); err != nil {
 		return err
 	}
 	if q.Into == "" && r.Engine.Topic([]byte(topic)) == nil {

@@ -37,7 +37,7 @@ type Client struct {
 	Routed string        // if set, the request is for another cluster, whose followers may pass it on; see routing.Mark
 }
 
-// Forwarded reports whether r comes from a follower. Those of older versions do not say so.
+// Forwarded reports whether r comes from a follower.
 func Forwarded(r *httpparse.Request) (c Client, ok bool) {
 	field := r.Lookup("ayder-forwarded")
 	if field == nil {

@@ -26,7 +26,6 @@ type Env struct {
 	Now             func() uint64 // the log's time, which is at least what any clock has shown
 	Stamp           func() uint64 // the time that a message would get now, in Unix milliseconds
 	VisibleBeforeMs func() uint64 // every message stamped before this time is visible
-	Journals        func() bool   // every node knows the journals of pipelines
 	Produced        func() uint64 // how many messages producers have brought
 
 	// KeepCompressed returns a Reader whose Read may leave those sections compressed for which keep returns true.

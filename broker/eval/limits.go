@@ -80,19 +80,15 @@ const (
 
 // Limits of saving a pipeline's state.
 const (
-	pipePieceBytesMax = 1 << 20 // of the state, in one step
-	pipeSaveHeadBytes = 96      // what a save has besides the state and the definition, at most
-	pipeJournalSteps  = 1 << 18 // after which a save is due however small they were, so that a replay stays short
-	pipeStateSmall    = 4 << 10 // a state up to this size is saved whenever that helps
+	pipePieceBytesMax  = 1 << 20  // of the state, in one step
+	pipeSaveHeadBytes  = 96       // what a save has besides the state and the definition, at most
+	pipeJournalSteps   = 1 << 18  // after which a save is due however small they were, so that a replay stays short
+	pipeStateSmall     = 4 << 10  // a state up to this size is saved whenever that helps
+	pipeStateForStrays = 64 << 10 // from this size on, a long run of strays is believed
 
 	// Between saves because messages that a replay needs were deleted.
 	pipeLostSavePause    = 16 * time.Microsecond // for each byte of state
 	pipeLostSavePauseMax = 10 * time.Minute
-
-	// While a node does not know journals, each step holds the state.
-	pipeOpenBytesMin  = 16 << 20         // of open windows, however small the budget
-	pipeOldStatePause = time.Microsecond // for each byte of state, between steps without a backlog
-	pipeStatePerStep  = 64 << 10         // bytes of state for which a step takes as much again
 )
 
 // Limits of time in pipelines.

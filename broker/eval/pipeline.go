@@ -24,7 +24,6 @@ type Executor struct {
 	Restart
 
 	recovery  *recovery // nil: the state is complete
-	journaled bool      // else every step holds the whole state, as older nodes expect
 	startedAt int64
 	claim     memoryClaim
 
@@ -38,8 +37,7 @@ type Executor struct {
 	draft
 	tableWork
 	schemas      uint32 // how many its formats may know
-	pauseUntil   int64  // no step is made before
-	resting      bool   // it has not looked for new messages, because of that or of scanAfter
+	resting      bool   // it has not looked for new messages, because of scanAfter
 	retryAt      int64  // when to try again without new messages; 0: there is no need
 	waitsFor     timeWait
 	usedBytes    int   // of the messages read, the rows made and the state freed since the last release
@@ -164,7 +162,7 @@ func (r *Executor) work(w *Worker) (result Result) {
 	case r.found != nil, wasLoading && step == nil, r.loadingSince != 0: // the scan may be long ago
 		return Result{Step: step, More: true}
 	case step == nil && r.resting:
-		return Result{RetryAt: max(r.scanAfter, r.pauseUntil), Resting: true}
+		return Result{RetryAt: r.scanAfter, Resting: true}
 	case step == nil:
 		r.release()
 	}
@@ -190,7 +188,6 @@ func (r *Executor) compile(revision uint32, text []byte) (d definition, _ error)
 	if d.op, d.tables, err = p.operatorWithTables(r.schema); err != nil {
 		return d, failPipe("it no longer compiles: %v", err)
 	}
-	query.LimitOpen(d.op, max(r.env.Memory.Share(query.OpenBytesMax), pipeOpenBytesMin))
 	switch {
 	case p.statement != nil:
 		d.times, d.sql = p.statement.Select.TimeOptions, true
@@ -234,11 +231,6 @@ func (r *Executor) follow() error {
 		r.pipe = p
 	}
 	spec := r.pipe.Spec()
-	// A pipeline without state stays with the old steps while it can, so that it does not prevent a downgrade.
-	if !r.journaled && (spec.IsExtended() || r.sql || ((r.remembers || r.Skip != nil) && r.env.Journals())) {
-		r.op.Upgrade()
-		r.journaled = true
-	}
 	if spec.Creator.Tenant != r.claim.tenant { // it reserves its memory again before it reads
 		r.claim.resize(0)
 		r.claim.tenant = spec.Creator.Tenant
@@ -264,7 +256,6 @@ func (r *Executor) follow() error {
 	if err := d.op.CanAdopt(r.op); err != nil {
 		return failPipe("its new definition cannot keep the open windows: %v", err)
 	}
-	d.op.Upgrade()
 	d.op.Adopt(r.op)
 	r.use(d)
 	r.mustSave = true // a replay finds its definition in the save
@@ -279,7 +270,6 @@ func (r *Executor) discard(watermarkMs [engine.PipelineInputsMax]int64) error {
 	if err != nil {
 		return err
 	}
-	d.op.Upgrade()
 	for i := 0; i < len(spec.Inputs) && d.windows != nil; i++ {
 		r.sources[i].ahead = 0 // or a wrong time would be believed again
 		if clockMs := int64(r.env.Stamp()); watermarkMs[i] > clockMs {
@@ -288,7 +278,7 @@ func (r *Executor) discard(watermarkMs [engine.PipelineInputsMax]int64) error {
 		d.windows.StartAt(i, watermarkMs[i])
 	}
 	r.use(d)
-	r.journaled, r.mustSave = true, true
+	r.mustSave = true
 	return nil
 }
 
@@ -351,7 +341,6 @@ type Report struct {
 	MemoryBytes int64
 	WatermarkMs *int64
 	WaitsFor    fmt.Stringer
-	Journaled   bool
 	Tables      []TableReport
 }
 
@@ -362,7 +351,7 @@ func (r *Executor) Report() (Report, bool) {
 	}
 	report := Report{
 		Counts: Counts{Counts: r.counts}, Lost: r.lost, MemoryBytes: r.claim.bytes, WatermarkMs: r.watermark(),
-		WaitsFor: r.waitsFor, Journaled: r.journaled, Tables: r.reportTables(),
+		WaitsFor: r.waitsFor, Tables: r.reportTables(),
 	}
 	if c, ok := r.op.(query.Counted); ok {
 		report.Counts.FirstSkipped, report.Counts.Unusable = c.FirstSkipped(), c.Unusable()

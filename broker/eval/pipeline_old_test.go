@@ -1,9 +1,13 @@
 package eval
 
 import (
+	"encoding/binary"
+	"encoding/hex"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"slices"
+	"strings"
 	"testing"
 
 	"ayder/engine"
@@ -42,8 +46,8 @@ func (o *oldRunner) pick() (source int, from *[]query.Message) {
 func (o *oldRunner) emitRow(row query.Row) { o.want = append(o.want, string(row.JSON)) }
 
 // step produces messages and commits a step that has read them.
-func (o *oldRunner) step(rng *rand.Rand, now *uint64, topics []string, withState bool) {
-	step := engine.PipelineStep{Pipeline: o.pipe.ID(), Number: o.progress().Steps}
+func (o *oldRunner) step(rng *rand.Rand, now *uint64, topics []string, state []byte) {
+	var pages []engine.PipelinePage
 	for i := range 12 {
 		source, partition := i%len(topics), rng.IntN(2)
 		*now += uint64(rng.IntN(3))
@@ -57,7 +61,7 @@ func (o *oldRunner) step(rng *rand.Rand, now *uint64, topics []string, withState
 		for _, all := range o.unread[source] {
 			if len(all) > 0 {
 				from := all[0].Offset
-				step.Pages = append(step.Pages, engine.PipelinePage{
+				pages = append(pages, engine.PipelinePage{
 					Source: uint8(source), Partition: all[0].Partition, From: from, To: from + uint64(len(all)),
 				})
 			}
@@ -67,35 +71,66 @@ func (o *oldRunner) step(rng *rand.Rand, now *uint64, topics []string, withState
 		testkit.Must(o.f.t, o.model.Push(source, &(*from)[0], o.emitRow))
 		*from = (*from)[1:]
 	}
-	if withState {
-		step.HasState, step.State = true, o.model.AppendState(nil)
-	}
-	o.f.commit(func(shard *engine.Shard, b *record.Batch) (any, error) {
-		return nil, shard.Steps().Add(b, o.f.topic("out").Partition(0), &step, nil)
-	})
+	o.commitOldStep(pages, state)
 	o.want = nil
 }
 
-// The messages are out of order, so another order of reading would make others late. The pipeline then goes on in the
-// old format or with a journal, and is restarted after each step.
+// commitOldStep logs a step of section type 18 without rows. state may be nil.
+func (s *stepper) commitOldStep(pages []engine.PipelinePage, state []byte) {
+	le := binary.LittleEndian
+	body := append(le.AppendUint32(nil, s.pipe.ID()), make([]byte, 4+8+4)...)
+	body = append(le.AppendUint16(body, uint16(len(pages))), byte(min(len(state), 1)), 0)
+	for _, p := range pages {
+		body = le.AppendUint32(le.AppendUint32(body, p.Partition), uint32(p.Source))
+		body = le.AppendUint64(le.AppendUint64(body, p.From), p.To)
+	}
+	s.f.commit(func(_ *engine.Shard, b *record.Batch) (any, error) {
+		b.AppendCommand(record.SectionPipelineStep, s.pipe.Spec().Into, s.progress().Steps, append(body, state...))
+		return nil, nil
+	})
+}
+
+// wholeState returns a state of an earlier release.
+func wholeState(t *testing.T, name string) []byte {
+	all, err := os.ReadFile("testdata/whole_states.txt")
+	testkit.Must(t, err)
+	_, rest, found := strings.Cut(string(all), "\n"+name+" ")
+	if !found {
+		t.Fatal("there is no state", name)
+	}
+	text, _, _ := strings.Cut(rest, "\n")
+	state, err := hex.DecodeString(text)
+	testkit.Must(t, err)
+	return state
+}
+
+// The messages are out of order, so another order of reading would make others late. The pipeline then goes on with a
+// journal, and is restarted after each step.
 func TestStepsOfOlderReleasesAreReplayed(t *testing.T) {
 	const measures = `"aggregate":{"group_by":["id"],"measures":[{"op":"count"},{"op":"sum","field":"ts"}]}}`
 	const of = `"query":{"source":{"topic":"l"},"window":{"ts_field":"ts",`
-	for text, topics := range map[string][]string{
-		of + `"type":"hopping","size_ms":30,"advance_ms":10},` + measures: {"l"},
-		of + `"type":"session","gap_ms":4},` + measures:                   {"l"},
-		joining(`"size_ms":10,"ts_field":"ts"`):                           {"l", "r"},
+	for kind, text := range map[string]string{
+		"hopping": of + `"type":"hopping","size_ms":30,"advance_ms":10},` + measures,
+		"session": of + `"type":"session","gap_ms":4},` + measures,
+		"join":    joining(`"size_ms":10,"ts_field":"ts"`),
 	} {
+		topics := []string{"l"}
+		if kind == "join" {
+			topics = append(topics, "r")
+		}
 		for seed := range 12 {
 			f, rng := newStore(t, 2, "l", "r"), rand.New(rand.NewPCG(uint64(seed), 0))
 			now := f.stopClock()
-			f.env.Journals = func() bool { return seed%2 == 0 }
 			o := &oldRunner{stepper: f.pipeline("p", text, topics...)}
 			d, err := o.compile(0, o.pipe.Spec().Text)
 			testkit.Must(t, err)
 			o.model = d.op
 			for i := range 8 {
-				o.step(rng, now, topics, i == seed)
+				var state []byte
+				if i == seed {
+					state = wholeState(t, fmt.Sprint(kind, "/", seed))
+				}
+				o.step(rng, now, topics, state)
 			}
 			o.goOn(topics)
 			if len(o.want) == 0 || !slices.Equal(o.rows, o.want) {
@@ -105,6 +140,29 @@ func TestStepsOfOlderReleasesAreReplayed(t *testing.T) {
 			if o.counts.Scanned != want.Scanned || o.counts.Late != want.Late {
 				t.Fatalf("seed %d of %s: %+v, want %+v", seed, text, o.counts, want)
 			}
+		}
+	}
+}
+
+// An earlier release has stopped between the rows of one window. The others come once, however often it restarts.
+func TestPendingRowsOfAnOlderReleaseComeOnce(t *testing.T) {
+	f := newStore(t, 1, "l")
+	f.env.StepBytesMax = engine.PipelinePagesMax*pipePageEncoded + 800 // for a row in each step
+	s := f.pipeline("p", `"query":{"source":{"topic":"l"},"window":{"size_ms":10,"ts_field":"ts"},
+		"aggregate":{"group_by":["id"],"measures":[{"op":"count"}]}}`, "l")
+	s.commitOldStep(nil, wholeState(t, "pending"))
+	s.restart()
+	for r := s.once(); r.More; r = s.once() {
+		if r.Step != nil {
+			s.restart()
+		}
+	}
+	if len(s.rows) != 5 || s.progress().Steps < 4 {
+		t.Fatalf("%q in %d steps", s.rows, s.progress().Steps)
+	}
+	for i, row := range s.rows {
+		if !strings.Contains(row, fmt.Sprintf(`"id=%d"`, i+2)) {
+			t.Errorf("row %d is %s", i, row)
 		}
 	}
 }

@@ -136,7 +136,7 @@ func (r *Executor) rewind(c *pipeCursor) {
 // unordered reports whether strays are the rule in c's partition, as in a history stored newest first. They close no
 // window, so the state would grow without end.
 func (r *Executor) unordered(c *pipeCursor) bool {
-	return c.strays >= strayRun && r.op.StateBytes() >= pipeStatePerStep
+	return c.strays >= strayRun && r.op.StateBytes() >= pipeStateForStrays
 }
 
 // makesNextLate reports whether a message would make most of the next ones in its partition late.

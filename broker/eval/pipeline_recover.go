@@ -64,12 +64,6 @@ func (r *Executor) recoverNext() error {
 	case v.oldSteps < len(v.Journal):
 		v.oldSteps++
 		return r.replayOldStep(&v.Journal[v.oldSteps-1])
-	case v.Journaled && !r.journaled:
-		r.journaled = true
-		if !v.HasSave {
-			r.op.Upgrade()
-		}
-		return nil
 	case v.i < len(v.page.messages) || v.journal.next < v.journal.end:
 		return r.replayRecords()
 	case v.loading:
@@ -116,7 +110,7 @@ func (r *Executor) beginRecovery() error {
 			return failPipe("its state cannot be restored: %v; %s", err, adviceToDiscard)
 		}
 	}
-	r.oldStateBytes, v.State = len(v.State), nil
+	v.State = nil
 	return nil
 }
 

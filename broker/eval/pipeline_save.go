@@ -13,7 +13,6 @@ type saver struct {
 	unsavedSteps, unsavedBytes int
 	lostInReplay               uint64 // counted with the next save: until then, each restart finds them again
 	savedRevision              uint32
-	oldStateBytes              int // in the last step of the old format
 
 	mustSave bool  // before anything more is read
 	saveAt   int64 // the latest time for the next save; 0: none
@@ -51,9 +50,6 @@ func (r *Executor) saveDue() bool {
 // applied first, which the executor cannot know, and a restart should not wait for the tier store. Retention deletes
 // all the time, so a large state is saved for it only now and then.
 func (r *Executor) saveSoon() {
-	if !r.journaled {
-		return
-	}
 	at, size := netpoll.Now(), r.stateBytes()
 	if r.forcedAt != 0 && size > pipeStateSmall {
 		at = r.forcedAt + int64(min(time.Duration(size)*pipeLostSavePause, pipeLostSavePauseMax))
@@ -97,7 +93,7 @@ func (r *Executor) addJournal(s *Step) {
 	}
 	r.found, r.foundSent = nil, 0
 	// The next leader stamps no message earlier than this, even if its clock is behind the windows that were closed.
-	s.Journaled, s.RecordsMs = true, r.clockMs
+	s.RecordsMs = r.clockMs
 	s.Summary = r.summary()
 }
 
@@ -127,17 +123,6 @@ func (r *Executor) addPiece(s *Step) {
 func (r *Executor) addRecord(s *Step, value []byte) {
 	s.Records = append(s.Records, value)
 	r.journalNext++
-}
-
-// addOldState puts the whole state into a step of the old format, so that no node has to replay it.
-func (r *Executor) addOldState(s *Step) error {
-	s.HasState, s.State = true, r.op.AppendState(nil)
-	if len(s.State) > engine.PipelineStateMax {
-		return failPipe("state too large: %d bytes, the limit is %d", len(s.State), engine.PipelineStateMax)
-	}
-	r.noteSaved(s)
-	r.oldStateBytes = len(s.State)
-	return nil
 }
 
 // noteSaved notes that no step up to s will be replayed.

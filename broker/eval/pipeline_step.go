@@ -9,16 +9,14 @@ import (
 
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/netpoll"
 	"ayder/query"
 )
 
 // Step is a step that is ready to be written.
 type Step struct {
 	engine.PipelineStep
-	Rows  []record.Record
-	Size  int  // in a batch, at most, without the sections' headers
-	Piece bool // in the old format: it has only some of the rows that one message made
+	Rows []record.Record
+	Size int // in a batch, at most, without the sections' headers
 }
 
 // draft is the step that is being made.
@@ -67,10 +65,6 @@ func (r *Executor) next() (*Step, error) {
 	if r.saving != nil || r.pending() || r.found != nil {
 		return r.finish()
 	}
-	if netpoll.Now() < r.pauseUntil {
-		r.resting = true
-		return nil, nil
-	}
 	if r.loadingSince == 0 {
 		if err := r.scan(); err != nil {
 			return nil, err
@@ -79,12 +73,12 @@ func (r *Executor) next() (*Step, error) {
 	if err := r.follow(); err != nil {
 		return nil, err
 	}
-	if why := r.mustLeave(); why != nil && !(r.journaled && (r.unsavedSteps > 0 || r.mustSave)) {
+	if why := r.mustLeave(); why != nil && r.unsavedSteps == 0 && !r.mustSave {
 		return nil, why
 	} else if why != nil { // its input may be deleted before it comes back
 		r.mustSave = true
 	}
-	if r.journaled && r.saveDue() {
+	if r.saveDue() {
 		r.saving = r.newSave()
 		return r.finish()
 	}
@@ -125,22 +119,15 @@ func (r *Executor) read() error {
 				return err
 			}
 		} else if moved, err := r.moveTime(); err != nil || !moved {
-			if !r.journaled && r.taken > 0 && r.oldStateBytes > pipeStateSmall {
-				r.pauseUntil = netpoll.Now() + int64(r.oldStateBytes)*int64(pipeOldStatePause)
-			}
 			return err
 		}
 	}
 	return nil
 }
 
-// canTakeMore reports whether the step may go on. One that holds a large state takes more, to be worth it.
+// canTakeMore reports whether the step may go on.
 func (r *Executor) canTakeMore() bool {
-	n := 1
-	if !r.journaled {
-		n += r.oldStateBytes / pipeStatePerStep
-	}
-	return r.entry.count < n*pipeStepMessages && r.takenBytes < n*pipeStepBytes && len(r.rows) < pipeStepRows &&
+	return r.entry.count < pipeStepMessages && r.takenBytes < pipeStepBytes && len(r.rows) < pipeStepRows &&
 		r.takenWork < pipeStepWork && !r.full() && r.fits() &&
 		(r.tables == nil || r.foundBytes() < r.pieceBytes()/2)
 }
@@ -254,12 +241,8 @@ func (r *Executor) takeRow(row query.Row) {
 	r.rows = append(r.rows, at)
 }
 
-// flush adds pending rows. A step in the old format repeats the state, so it takes as many as fit beside that.
+// flush adds pending rows.
 func (r *Executor) flush() error {
-	if !r.journaled {
-		space := r.frameBytes() - min(len(r.op.AppendState(nil)), engine.PipelineStateMax)
-		r.rowsMax = max(1, space-space/8) // the last row goes beyond it
-	}
 	r.rowBytesLeft = math.MaxInt
 	if err := r.flusher.Flush(r.emit); err != nil {
 		return failPipe("%v", err)
@@ -281,15 +264,10 @@ func (r *Executor) finish() (s *Step, err error) {
 		if err := r.flush(); err != nil {
 			return nil, err
 		}
-		s.Piece = !r.journaled && (r.pending() || len(s.Pages) == 0)
 	case len(s.Pages) == 0 && r.entry.count == 0 && r.saving == nil:
 		return nil, nil
 	}
-	if r.journaled {
-		r.addJournal(s)
-	} else if err := r.addOldState(s); err != nil {
-		return nil, err
-	}
+	r.addJournal(s)
 	r.steps++
 	r.lost += s.Lost
 	r.usedBytes += len(r.arena)

@@ -196,7 +196,7 @@ func (r *Executor) foundStep() *Step {
 	}
 	s := &Step{}
 	s.Pipeline, s.Number = r.pipe.ID(), r.steps
-	s.Journaled, s.RecordsMs = true, r.clockMs
+	s.RecordsMs = r.clockMs
 	s.Summary = r.before
 	r.addRecord(s, append([]byte{recordFound}, r.found[:n]...))
 	r.found, r.foundSent = r.found[n:], r.foundSent+n

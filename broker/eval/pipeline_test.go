@@ -31,7 +31,7 @@ func newStore(t *testing.T, partitions uint32, topics ...string) *store {
 	f := &store{t: t, env: Env{
 		Engine: engine.New(engine.Config{Shards: 1}), Logger: slog.Default(), StepBytesMax: 1 << 20,
 		Now: clock, Stamp: clock, VisibleBeforeMs: func() uint64 { return clock() + 1 },
-		StateMemory: NewStateMemory(0), Journals: func() bool { return true },
+		StateMemory: NewStateMemory(0),
 	}}
 	for _, name := range append(topics, "out") {
 		f.commit(func(s *engine.Shard, b *record.Batch) (any, error) {
@@ -132,7 +132,7 @@ func (s *stepper) update(u engine.PipelineUpdate) {
 
 // once does one piece of work.
 func (s *stepper) once() Result {
-	s.pauseUntil, s.scanAfter = 0, 0
+	s.scanAfter = 0
 	r := s.work(s.worker)
 	if step := r.Step; step != nil {
 		s.f.commit(func(shard *engine.Shard, b *record.Batch) (any, error) {
@@ -265,15 +265,13 @@ func (s *stepper) age(d time.Duration) {
 }
 
 // The state takes several pieces, and a window's rows several batches. The rows come once, wherever the executor
-// changes, and whenever the last node is upgraded.
+// changes.
 func TestPipelineIsTakenUpBetweenPieces(t *testing.T) {
 	const groups = 3000
 	text := fmt.Sprintf(`"query":{"source":{"topic":"l"},"window":{"size_ms":100000,"ts_field":"ts"},
 		"aggregate":{"group_by":["id",%q],"measures":[{"op":"count"}]}}`, strings.Repeat("x", 250))
 	var want []string
-	for _, c := range []struct{ restartEvery, upgradeAt int }{
-		{1 << 30, 0}, {5, 0}, {4, 0}, {1, 1 << 30}, {5, 3}, {5, 6},
-	} {
+	for _, restartEvery := range []int{1 << 30, 5, 4} {
 		f := newStore(t, 1, "l")
 		f.env.Memory = 32 << 20 // for small pieces
 		lines := append(timed(0, groups), timed(0, groups)...)
@@ -281,11 +279,10 @@ func TestPipelineIsTakenUpBetweenPieces(t *testing.T) {
 			f.produceTo("l", 0, chunk...)
 		}
 		s, steps := f.pipeline("p", text, "l"), 0
-		f.env.Journals = func() bool { return steps >= c.upgradeAt }
 		for r := s.once(); r.More; r = s.once() {
 			if r.Step != nil {
 				steps++
-				if steps%c.restartEvery == 0 {
+				if steps%restartEvery == 0 {
 					s.restart()
 				}
 			}
@@ -294,7 +291,7 @@ func TestPipelineIsTakenUpBetweenPieces(t *testing.T) {
 			want = s.rows
 		}
 		if !slices.Equal(s.rows, want) || len(slices.Compact(s.rows)) != groups || s.counts.Scanned != 2*groups+1 {
-			t.Errorf("%+v: %d rows of %d messages in %d steps", c, len(s.rows), s.counts.Scanned, steps)
+			t.Errorf("every %d: %d rows of %d messages in %d steps", restartEvery, len(s.rows), s.counts.Scanned, steps)
 		}
 	}
 }

@@ -44,7 +44,7 @@ func (r *Executor) arrivalMs(c *pipeCursor) int64 {
 
 // aheadMs is how far the time of c's message is ahead of its arrival. The server's own stamps never are.
 func (r *Executor) aheadMs(s *pipeSource, c *pipeCursor) int64 {
-	if ms := c.times[c.i]; ms != noTime && r.journaled && s.hasOwnTimes() {
+	if ms := c.times[c.i]; ms != noTime && s.hasOwnTimes() {
 		return ms - r.arrivalMs(c)
 	}
 	return math.MinInt64
@@ -156,10 +156,10 @@ func (r *Executor) moveTime() (moved bool, err error) {
 			continue
 		}
 		ms, waitMs := latest[i], int64(math.MaxInt64)
-		if r.journaled && (ms < needMs || ms == noTime) {
+		if ms < needMs || ms == noTime {
 			ms, waitMs = r.timeWithoutMessages(s, needMs)
 		}
-		if r.journaled && ms >= needMs && ms != noTime {
+		if ms >= needMs && ms != noTime {
 			r.entry.time(actionAdvance, i, ms)
 			return true, r.advance(i, ms)
 		}

@@ -278,11 +278,9 @@ func TestAnImportGoesOnAfterAnUpgrade(t *testing.T) {
 	for timeMs, rows := range map[uint64]int{1000: 0, startMs: 1} {
 		f := newStore(t, 1, "l")
 		now := f.stopClock()
-		f.env.Journals = func() bool { return false }
 		s := f.pipeline("p", counting(`"size_ms":1000`), "l")
 		f.produceRecord("l", record.Record{TimeMs: timeMs, Value: []byte(`{}`)})
-		s.drain()
-		f.env.Journals = func() bool { return true }
+		s.commitOldStep([]engine.PipelinePage{{To: 1}}, nil)
 		s.restart()
 		*now += 3600e3
 		s.age(time.Hour)

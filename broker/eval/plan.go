@@ -179,59 +179,6 @@ func (p *Plan) Keyless() bool {
 	return p.query != nil && len(p.query.Aggregate.Measures) > 0 && len(p.query.Aggregate.GroupBy) == 0
 }
 
-// IgnoresCase reports whether the plan has a condition with ignore_case.
-func (p *Plan) IgnoresCase() bool { return p.query != nil && p.query.Filter.IgnoresCase() }
-
-// NewOption names an option of the plan that was introduced in the same version as pieces, or returns "". An older
-// leader could not run such a pipeline.
-func (p *Plan) NewOption() string {
-	if p.statement != nil { // all of SQL is newer still
-		return ""
-	}
-	if p.query != nil && p.query.Filter.ReadsParts() {
-		return "a condition on a part or a header"
-	}
-	for _, s := range p.Sources() {
-		switch d := s.Decode; {
-		case s.FromOffset != nil:
-			return "from_offset"
-		case s.GivenPartition != nil && s.Partition == nil:
-			return "partition -1"
-		case d == nil:
-		case d.TimeFields != nil:
-			return "time_fields"
-		case d.Encoding == "container", d.Encoding == "confluent" && (d.Type == "" || d.Type == "json"):
-			return "this encoding"
-		}
-	}
-	return ""
-}
-
-// journalOptions are the members of sources and windows that were introduced in the same version as journals.
-var journalOptions = []string{
-	"pattern", "topic_field", "start", "from_ts_ms", "to_ts_ms", "idle_timeout_ms", "max_ahead_ms",
-}
-
-// JournalOption names an option of the plan that was introduced in the same version as journals, or returns "". It goes
-// by the text, because an older leader refuses a member that it does not know, even a null.
-func (p *Plan) JournalOption() string {
-	if p.statement != nil {
-		return "SQL"
-	}
-	if p.DeadLetterTopic != "" {
-		return "dead_letter_topic"
-	}
-	var parts struct{ Source, Left, Right, Window map[string]json.RawMessage }
-	_ = json.Unmarshal(p.request(), &parts) // it has been parsed
-	for _, name := range journalOptions {
-		if parts.Source[name] != nil || parts.Left[name] != nil || parts.Right[name] != nil ||
-			parts.Window[name] != nil {
-			return name
-		}
-	}
-	return ""
-}
-
 func (p *Plan) request() []byte {
 	if p.Query != nil {
 		return p.Query

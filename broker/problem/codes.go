@@ -94,7 +94,7 @@ var (
 		"This node lost leadership before the commit was confirmed: the write may or may not have been committed; "+
 			"retry with the same idempotency_key")
 	NotUpgraded = define("not_upgraded",
-		"A cluster node runs an older version, or has not responded since startup; try again later")
+		"This needs every node of the cluster upgraded: upgrade and start the others, or remove them")
 	OutOfOrder = define("out_of_order",
 		"The call in after is not stored, so this batch is not stored either; send it again once that call is")
 	EraseUnfinished = define("erase_unfinished", "Deleted data may still be in this node's files; try again")

@@ -168,7 +168,7 @@ func report(err error) int {
 func printVersion() {
 	fmt.Printf("ayder %s (%s) %s %s/%s, io_uring through %s\n",
 		version, commit(), runtime.Version(), runtime.GOOS, runtime.GOARCH, uring.Implementation())
-	fmt.Printf("between nodes: version %s\n", raftlog.ProtocolVersion())
+	fmt.Printf("between nodes: version %s\n", raftlog.NewestVersion)
 	if err := uring.Probe(); err != nil {
 		fmt.Printf("io_uring cannot be used here: %v\n", err)
 	}

@@ -54,7 +54,6 @@ type Batch struct {
 
 	// Set by Check.
 	StoredBytes int  // what the records take in the log
-	HasNull     bool // some value is null
 	Keyless     bool // some record has no key
 
 	OldestMs, NewestMs int64 // of the records that have a time
@@ -138,7 +137,7 @@ func (b *Batch) Check(buf []byte, limit int) ([]byte, error) {
 		}
 		b.StoredBytes += m.Size()
 		b.payloadBytes += len(m.Key) + len(m.Value)
-		b.HasNull, b.Keyless = b.HasNull || m.Null, b.Keyless || !m.HasKey
+		b.Keyless = b.Keyless || !m.HasKey
 		if m.TimeMs != noTime {
 			b.OldestMs, b.NewestMs = min(b.OldestMs, int64(m.TimeMs)), max(b.NewestMs, int64(m.TimeMs))
 		}

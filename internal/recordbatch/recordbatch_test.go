@@ -83,7 +83,7 @@ func TestEveryCodec(t *testing.T) {
 	plain := write(sample...)
 	for name, data := range compressed(plain) {
 		got, b, err := stored(data, len(plain)-headerBytes)
-		if err != nil || !bytes.Equal(got, want) || b.StoredBytes != len(want) || !b.HasNull || b.Producer != -1 {
+		if err != nil || !bytes.Equal(got, want) || b.StoredBytes != len(want) || b.Producer != -1 {
 			t.Errorf("%s: %d bytes, %d announced, want %d: %v", name, len(got), b.StoredBytes, len(want), err)
 		}
 		if _, _, err := stored(data, len(plain)-headerBytes-1); !errors.Is(err, ErrTooLarge) {

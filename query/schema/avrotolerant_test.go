@@ -41,7 +41,7 @@ func TestAvroThatItsOwnLibrariesAccept(t *testing.T) {
 		`{name:"ä",type:int,default:1}`: true, `{name:a,type:int,default:x}`: false,
 	} {
 		s := resolved(t, Avro, record(fields), nil)
-		if err := CanRead(s, resolved(t, Avro, record(""), nil)); (err == nil) != readable || !IsNovel(s) {
+		if err := CanRead(s, resolved(t, Avro, record(""), nil)); (err == nil) != readable {
 			t.Errorf("%s: %v", fields, err)
 		}
 	}

@@ -47,15 +47,6 @@ func Check(s Schema) error {
 	return fmt.Errorf("type %q: want avro or proto", s.Type)
 }
 
-// IsNovel reports whether nodes that speak a protocol before 1.9 cannot read a valid schema.
-func IsNovel(s Schema) bool {
-	if s.Type == Avro {
-		parsed, err := parseAvro(s.Text)
-		return err == nil && parsed.tolerated
-	}
-	return s.Type == JSON
-}
-
 // Compile builds the format that d specifies; nil means JSON. Errors are addressed to the author of d.
 //
 // A request gives the schema as text, as a descriptor set or by its id, or leaves it to the messages. A schema in the

@@ -52,6 +52,9 @@ type Server struct {
 	Options        // for the next start
 	Addr    string // host:port of HTTP
 
+	// LaterRelease makes the next start pass for a release with the next version of the node protocol.
+	LaterRelease bool
+
 	tb         testing.TB
 	random     *rand.Rand // seeds its disks
 	clock      *machineClock
@@ -197,6 +200,7 @@ func (s *Server) launch() error {
 		Config: c, Logger: n.logger, Version: "test", FS: s.disk, Clock: s.clock, RetentionPause: retentionPause,
 		Fatal: func(err error) { s.exit(n, err) }, Restart: func() error { return s.restart(n) },
 		MemoryFull: s.full.Load, ClockSkew: s.clock.skew, OtherFS: aof.OS(), Simulated: simulated,
+		LaterRelease: s.LaterRelease,
 	}
 	if c.Backup.To != "" {
 		store, err := s.backupStore(&c.Backup)

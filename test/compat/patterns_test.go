@@ -12,34 +12,8 @@ import (
 	"ayder/test/testkit/proc"
 )
 
-func TestPatternsWaitForTheLastOldRelease(t *testing.T) {
-	older := proc.V06.Binary(t)
-	t.Parallel()
-	g := cluster.Prepare(t, 3, proc.Options{})
-	last, current := g.Nodes[2], g.Nodes[2].Options.Bin
-	last.Options.Bin = older
-	g.Start(g.Nodes...)
-	g.Produce("t", 0, []byte("x"))
-	join := func() testkit.Response {
-		g.Lead(g.Nodes[0])
-		r, _ := g.Ask(g.Nodes[0], "POST", "/broker/groups/g/join", []byte(`{"pattern":"t*"}`))
-		return r
-	}
-	testkit.Eventually(t, "the leader refuses", func() bool {
-		r := join()
-		if r.Status == 200 {
-			t.Fatal("a join was written that a member cannot apply")
-		}
-		return r.ErrorCode() == "not_upgraded"
-	})
-	g.Stop(last)
-	last.Options.Bin = current
-	g.Start(last)
-	testkit.Eventually(t, "the member joins", func() bool { return join().Status == 200 })
-}
-
 func TestPatternsOutlastTheUpgradeOfAnOldReleaseAFailoverAndARestore(t *testing.T) {
-	older, newer := proc.V07.Binary(t), proc.Binary(t)
+	older, newer := newest.Binary(t), proc.Binary(t)
 	t.Parallel()
 	tokens := filepath.Join(t.TempDir(), "tokens")
 	testkit.Must(t, os.WriteFile(tokens, []byte("dev@read+write+admin;name=svc\n"), 0o600))
@@ -75,12 +49,7 @@ func TestPatternsOutlastTheUpgradeOfAnOldReleaseAFailoverAndARestore(t *testing.
 
 	for i, n := range g.Nodes[:2] {
 		crashInto(g, n, newer)
-		g.Under(n, func() error {
-			if r, err := g.Ask(n, "POST", "/broker/retention", []byte(policy)); r.ErrorCode() != "not_upgraded" {
-				return fmt.Errorf("a policy beside an old node: %s, %v", &r, err)
-			}
-			return nil
-		})
+		g.Lead(n)
 		g.MustDo("POST", "/broker/groups/g/join", join)
 		follows(fmt.Sprint("o.mixed", i))
 		g.Holds(last, fmt.Sprint("o.mixed", i), 0, 1)

@@ -100,73 +100,34 @@ func TestWindowsOfAnOldReleaseContinue(t *testing.T) {
 	})
 }
 
-func TestWindowsContinueBesideAnOldRelease(t *testing.T) {
-	eachRelease(t, func(t *testing.T, older, newer string) {
-		g := cluster.Run(t, 3, proc.Options{Bin: older, Args: []string{cluster.IgnorePriorities}})
-		e := beginEveryState(t, g, 1)
-		first, last := g.Nodes[0], g.Nodes[2]
-		e.feed(5)
-		e.feed(2)
-		crashInto(g, first, newer)
-		for _, leader := range []*cluster.Node{first, last, first, last} {
-			g.Lead(leader)
-			e.feed(6)
-			e.feed(1)
-		}
-		crashInto(g, g.Nodes[1], newer)
-		g.Lead(first)
-		e.feed(1)
-		crashInto(g, last, newer) // the leader changes to journals while it runs
-		e.feed(6)
-		e.feed(1)
-		g.Crash(g.Leader())
-		e.feed(5)
-		e.verify()
-	})
-}
-
 func TestPipelineThatAnOldReleaseHasFailedForItsSizeContinues(t *testing.T) {
 	older, newer := proc.V07.Binary(t), proc.Binary(t)
 	t.Parallel()
-	for name, start := range map[string]func(*testing.T) *cluster.Fixture{
-		"alone": func(t *testing.T) *cluster.Fixture { return runAlone(t, older) },
-		"cluster": func(t *testing.T) *cluster.Fixture {
-			return cluster.Run(t, 3, proc.Options{Bin: older, Args: []string{cluster.IgnorePriorities}})
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			g := start(t)
-			p := &pipetest.Driver{TB: t, Do: g.Do}
-			s := &pipetest.Stream{Topic: "p", Kind: pipetest.Join, Keys: 5000, Partitions: 1, PadBytes: 1000}
-			p.Begin(s)
-			p.Feed(s, s.Keys)
-			testkit.Eventually(t, "the release fails it, when it next logs the state", func() bool {
-				p.Feed(s, 1)
-				r := p.Must(200, "GET", "/broker/pipelines/p?consistency=leader", "")
-				return strings.Contains(string(r.Body), "state too large")
-			})
-			for _, n := range g.Nodes {
-				crashInto(g, n, newer)
-				if len(g.Nodes) > 1 { // a leader that has failed it too must take it up when the last node is upgraded
-					g.Lead(g.Nodes[0])
-				}
-			}
-			testkit.Eventually(t, "it runs again", func() bool {
-				r := p.Must(200, "GET", "/broker/pipelines/p?consistency=leader", "")
-				return strings.Contains(string(r.Body), `"state":"running"`)
-			})
-			p.Feed(s, s.Keys/4)
-			p.Post(s.End()...)
-			p.Verify("p", s)
-		})
-	}
+	g := runAlone(t, older)
+	p := &pipetest.Driver{TB: t, Do: g.Do}
+	s := &pipetest.Stream{Topic: "p", Kind: pipetest.Join, Keys: 5000, Partitions: 1, PadBytes: 1000}
+	p.Begin(s)
+	p.Feed(s, s.Keys)
+	testkit.Eventually(t, "the release fails it, when it next logs the state", func() bool {
+		p.Feed(s, 1)
+		r := p.Must(200, "GET", "/broker/pipelines/p?consistency=leader", "")
+		return strings.Contains(string(r.Body), "state too large")
+	})
+	crashInto(g, g.Nodes[0], newer)
+	testkit.Eventually(t, "it runs again", func() bool {
+		r := p.Must(200, "GET", "/broker/pipelines/p?consistency=leader", "")
+		return strings.Contains(string(r.Body), `"state":"running"`)
+	})
+	p.Feed(s, s.Keys/4)
+	p.Post(s.End()...)
+	p.Verify("p", s)
 }
 
-func TestPipelinesWithoutStateGoBackToAnOldRelease(t *testing.T) {
-	older, newer := proc.V07.Binary(t), proc.Binary(t)
+// The last release logs the steps of such a pipeline without a journal, until it finds one.
+func TestPipelinesWithoutStateComeFromAndGoBackToAnOldRelease(t *testing.T) {
+	older, newer := newest.Binary(t), proc.Binary(t)
 	t.Parallel()
-	g := runAlone(t, newer)
+	g := runAlone(t, older)
 	n, p := g.Nodes[0], &pipetest.Driver{TB: t, Do: g.Do}
 	s := &pipetest.Stream{Topic: "in", Kind: pipetest.Tumbling, Keys: 100, Partitions: 1}
 	p.Post(s.Topics()...)
@@ -176,6 +137,8 @@ func TestPipelinesWithoutStateGoBackToAnOldRelease(t *testing.T) {
 		p.Feed(s, 3*s.Keys)
 		p.CaughtUp("p")
 	}
+	feed()
+	crashInto(g, n, newer)
 	feed()
 	g.Stop(n) // it writes a checkpoint
 	g.Start(n)

@@ -13,70 +13,6 @@ import (
 	"ayder/test/testkit/proc"
 )
 
-func TestSchedulesWaitForTheLastOldRelease(t *testing.T) {
-	older := proc.V02.Binary(t)
-	t.Parallel()
-	g := cluster.Prepare(t, 3, proc.Options{Env: []string{cluster.Redirecting}})
-	last, current := g.Nodes[2], g.Nodes[2].Options.Bin
-	last.Options.Bin = older
-	g.Start(g.Nodes...)
-	g.Produce("t", 0, []byte("x"))
-	put := func() testkit.Response {
-		g.Lead(g.Nodes[0])
-		r, _ := g.Ask(g.Nodes[0], "PUT", "/broker/schedules/s", []byte(`{"cron":"@every 1s","topic":"t"}`))
-		return r
-	}
-	testkit.Eventually(t, "the leader refuses", func() bool {
-		r := put()
-		if r.Status/100 == 2 {
-			t.Fatal("a definition was written that a member cannot apply")
-		}
-		return r.ErrorCode() == "not_upgraded"
-	})
-	g.Stop(last)
-	last.Options.Bin = current
-	g.Start(last)
-	testkit.Eventually(t, "the schedule is made", func() bool { return put().Status/100 == 2 })
-	g.Holds(last, "t", 0, 2)
-}
-
-// A leader of 0.5.0 would send the headers with their prefix, and forget the list at the endpoint's next change.
-func TestUnchangedHeadersWaitForTheLastOldRelease(t *testing.T) {
-	headersWaitFor(t, proc.V05.Binary(t), `"x-signature"`)
-}
-
-// A leader of 0.6.0 would send its own signature under the same names.
-func TestSignatureHeadersWaitForTheLastOldRelease(t *testing.T) {
-	headersWaitFor(t, proc.V06.Binary(t), `"webhook-id","webhook-timestamp","webhook-signature"`)
-}
-
-func headersWaitFor(t *testing.T, older, names string) {
-	t.Parallel()
-	g := cluster.Prepare(t, 3, proc.Options{Args: testkit.MustPushFlags(t, "r http://127.0.0.1")})
-	last, current := g.Nodes[2], g.Nodes[2].Options.Bin
-	last.Options.Bin = older
-	g.Start(g.Nodes...)
-	g.Produce("t", 0, []byte("x"))
-	put := func(more string) testkit.Response {
-		g.Lead(g.Nodes[0])
-		r, _ := g.Ask(g.Nodes[0], "PUT", "/broker/queues/t/g/push", []byte(`{"remote":"r","paused":true`+more+`}`))
-		return r
-	}
-	list := `,"unchanged_headers":[` + names + `]`
-	testkit.Eventually(t, "an endpoint without a list is made", func() bool { return put("").Status/100 == 2 })
-	testkit.Eventually(t, "the leader refuses", func() bool {
-		r := put(list)
-		if r.Status/100 == 2 {
-			t.Fatal("a setting was accepted that a member would ignore")
-		}
-		return r.ErrorCode() == "not_upgraded"
-	})
-	g.Stop(last)
-	last.Options.Bin = current
-	g.Start(last)
-	testkit.Eventually(t, "the list is set", func() bool { return put(list).Status == 200 })
-}
-
 // The job at offset 0 always fails, so it is on its way during the whole upgrade.
 func TestPushKeepsTheIDsOfAnOldRelease(t *testing.T) {
 	testkit.Slow(t)
@@ -118,11 +54,7 @@ func TestPushKeepsTheIDsOfAnOldRelease(t *testing.T) {
 	do("PUT", "/broker/queues/t/g", `{"max_attempts":0,"backoff_ms":50,"backoff_max_ms":50}`)
 	do("PUT", "/broker/queues/t/g/push", `{"remote":"r","timeout_ms":1000}`)
 	awaitTries()
-	for _, n := range g.Nodes {
-		g.Stop(n)
-		n.Options.Bin = proc.Binary(t)
-		g.Start(n)
-	}
+	upgradeAll(g, proc.Binary(t))
 	do("PUT", "/broker/queues/t/g/push", `{"pass_headers":true}`)
 	awaitTries()
 	produce("second")

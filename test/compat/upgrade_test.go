@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -11,49 +12,37 @@ import (
 	"ayder/test/testkit/tenant"
 )
 
-// A cluster is upgraded node by node under load, and in a long run taken back again. In every mixture each node leads
-// once, the status finds nothing wrong, and a killed leader is replaced. Nothing is lost. For a longer run:
+// A cluster is upgraded node by node under load and with pipelines of every kind, and taken back again. In every
+// mixture each node leads once, the status finds nothing wrong, and a killed leader is replaced. Nothing is lost, and
+// each row comes once. For a longer run:
 //
-//	AYDER_TEST_LONG=1 go test ./test/compat -run TestOldReleaseIsUpgradedNodeByNode -count 20 -timeout 1h
+//	AYDER_TEST_ALL=1 go test ./test/compat -run TestOldReleaseIsUpgradedNodeByNode -count 20 -timeout 1h
 func TestOldReleaseIsUpgradedNodeByNode(t *testing.T) {
-	testkit.Slow(t)
-	for _, r := range proc.Releases {
-		r.Binary(t) // before any test runs in parallel, because a build would starve its cluster
-	}
-	newer := proc.Binary(t)
+	older, newer := newest.Binary(t), proc.Binary(t)
 	t.Parallel()
-	for _, r := range proc.Releases {
-		t.Run(r.Version, func(t *testing.T) {
-			t.Parallel()
-			older := r.Binary(t)
-			c := cluster.Run(t, 3, proc.Options{Bin: older, Args: []string{cluster.IgnorePriorities}})
-			load := c.Load("upgrade", 4)
-			steps := []string{newer}
-			if testkit.Long() && knowsEpochs(r) {
-				steps = append(steps, older)
-			}
-			for _, bin := range steps {
-				for _, n := range c.Nodes {
-					replaceProgram(t, c, load, n, bin)
-				}
-			}
-			load.Stop()
-		})
+	c := cluster.Run(t, 3, proc.Options{Bin: older, Args: []string{cluster.IgnorePriorities}})
+	load, pipelines := c.Load("upgrade", 4), beginEveryState(t, c, 1)
+	for _, bin := range []string{newer, older} {
+		for _, n := range c.Nodes {
+			replaceProgram(t, c, n, bin, func() {
+				load.More(10)
+				pipelines.feed(1)
+			})
+		}
 	}
+	load.Stop()
+	pipelines.verify()
 }
 
-// knowsEpochs reports whether a release can open a log that only newer nodes have written.
-func knowsEpochs(r *proc.Release) bool { return r != proc.V01 && r != proc.V02 }
-
-func replaceProgram(t *testing.T, c *cluster.Fixture, load *cluster.Load, n *cluster.Node, bin string) {
-	load.More(20)
+func replaceProgram(t *testing.T, c *cluster.Fixture, n *cluster.Node, bin string, work func()) {
+	work()
 	c.Stop(n)
 	n.Options.Bin = bin
-	load.More(20)
+	work()
 	c.Start(n)
 	for _, next := range c.Nodes {
 		c.Lead(next)
-		load.More(10)
+		work()
 		clitest.AwaitStatus(t, n.Addr(), 0, "nothing is wrong")
 	}
 	for line := range strings.Lines(n.Server.Log()) {
@@ -64,35 +53,25 @@ func replaceProgram(t *testing.T, c *cluster.Fixture, load *cluster.Load, n *clu
 	}
 	leader := c.Leader()
 	c.Crash(leader)
-	load.More(20)
+	work()
 	c.Start(leader)
 }
 
 // During an upgrade, a node that is too far behind takes the files of a leader of another version, newer or older.
 func TestFilesTravelToAndFromAnOldRelease(t *testing.T) {
-	testkit.Slow(t)
-	for _, r := range proc.Releases {
-		r.Binary(t)
-	}
-	newer := proc.Binary(t)
+	older, newer := newest.Binary(t), proc.Binary(t)
 	t.Parallel()
-	for _, r := range proc.Releases {
-		older := r.Binary(t)
-		for name, bins := range map[string][2]string{"from ": {older, newer}, "to ": {newer, older}} {
-			t.Run(name+r.Version, func(t *testing.T) {
-				t.Parallel()
-				catchUpAcrossVersions(t, bins[0], bins[1], bins[1] == older && !knowsEpochs(r))
-			})
-		}
+	for name, bins := range map[string][2]string{"from": {older, newer}, "to": {newer, older}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			catchUpAcrossVersions(t, bins[0], bins[1])
+		})
 	}
 }
 
-func catchUpAcrossVersions(t *testing.T, leaders, follower string, mixedAtFirst bool) {
+func catchUpAcrossVersions(t *testing.T, leaders, follower string) {
 	c := cluster.Prepare(t, 3, proc.Options{Bin: leaders, Args: []string{cluster.IgnorePriorities}})
 	away := c.Nodes[2]
-	if mixedAtFirst {
-		away.Options.Bin = follower
-	}
 	c.Start(c.Nodes...)
 	c.Lead(c.Nodes[0])
 	var want [][]byte
@@ -108,7 +87,7 @@ func catchUpAcrossVersions(t *testing.T, leaders, follower string, mixedAtFirst 
 	write(25)
 	c.Do("DELETE", "/broker/topics/bulk", nil)
 	for _, n := range c.Others(away) {
-		c.WaitLog(n, " rewritten=") // every release says so when it has reclaimed space
+		c.WaitLog(n, " rewritten=") // it has reclaimed space
 	}
 	c.Crash(c.Nodes...) // or the entries would still be in the others' memory
 	away.Options.Bin = follower
@@ -117,4 +96,101 @@ func catchUpAcrossVersions(t *testing.T, leaders, follower string, mixedAtFirst 
 	c.Lead(away)
 	write(1)
 	c.MustAllHold("kept", 0, want)
+}
+
+// The leader has not heard from the node that is down, and the log has no entry of any of these features.
+func TestEveryFeatureWorksWithANodeDownAfterTheUpgradeOfAnOldRelease(t *testing.T) {
+	older, newer := newest.Binary(t), proc.Binary(t)
+	t.Parallel()
+	args := append(testkit.MustPushFlags(t, "r http://127.0.0.1"), cluster.IgnorePriorities, "--tier-to", t.TempDir())
+	c := cluster.Run(t, 3, proc.Options{Bin: older, Args: args})
+	c.Produce("t", 0, []byte("{}"))
+	for _, n := range c.Nodes {
+		crashInto(c, n, newer)
+	}
+	c.Crash(c.Nodes...)
+	c.Start(c.Nodes[:2]...)
+	for _, call := range [][3]string{
+		{"POST", "/broker/sql", "CREATE PIPELINE p INTO rows AS SELECT * FROM t"},
+		{"POST", "/broker/pipelines/p/pause", ""},
+		{"PUT", "/broker/topics/t/tier", `{"upload_ms":1000}`},
+		{"POST", "/broker/groups/g/join", `{"pattern":"t*,-tx"}`},
+		{"POST", "/broker/retention", `{"pattern":"o.*","ttl_ms":9000000}`},
+		{"POST", "/registry/subjects/j/versions", `{"schemaType":"JSON","schema":"{}"}`},
+		{"POST", "/broker/topics", `{"name":"c","compact":true}`},
+		{"POST", "/broker/topics/c/produce-ndjson?envelope=1", `{"key":"k","null":true}`},
+		{"POST", "/broker/topics", `{"name":"u","retain":"unfinished"}`},
+		{"POST", "/broker/topics/u/produce?delay_ms=1", "x"},
+		{"POST", "/broker/topics/u/produce-ndjson?partition=0&writer=w&to=1", "1"},
+		{"PUT", "/broker/queues/u/g/push", `{"remote":"r","paused":true,"unchanged_headers":["x-signature"]}`},
+		{"POST", "/broker/queues/u/g/purge", ""},
+		{"PUT", "/broker/schedules/s", `{"cron":"@every 1h","topic":"u","skip_if_busy":"g"}`},
+		{"POST", "/broker/commit", `{"topic":"t","group":"a:b","partition":0,"offset":1}`},
+		{"POST", "/broker/atomic", `{"idempotency_key":"k","ops":[{"op":"produce","topic":"t","value":"{}"}]}`},
+		{"PUT", "/v1/stream/s", ""},
+	} {
+		testkit.Retry(t, func() error { // the leader may change
+			r, err := c.Ask(c.Leader(), call[0], call[1], []byte(call[2]))
+			if r.ErrorCode() == "not_upgraded" {
+				t.Fatalf("%v: %s", call, &r)
+			}
+			return testkit.Succeeded(r, err)
+		})
+	}
+	c.Start(c.Nodes[2])
+	c.Holds(c.Nodes[2], "u", 0, 1)
+}
+
+// A node of the release before the last could not apply the log. Both sides say which release it needs.
+func TestANodeOfTooOldReleaseIsRefused(t *testing.T) {
+	older, last := proc.Releases[len(proc.Releases)-2].Binary(t), newest.Binary(t)
+	t.Parallel()
+	advice := "install Ayder " + newest.Version + " on it first"
+	c := cluster.Prepare(t, 3, proc.Options{Args: []string{cluster.IgnorePriorities}})
+	all, old := c.Nodes, c.Nodes[2]
+	old.Options.Bin = older
+	c.Begin(old)
+	c.Nodes = all[:2]
+	c.Start(c.Nodes...)
+	want := c.ProduceCounted("t", 0, 3, 10)
+	c.WaitLog(old, advice)
+	c.WaitLog(c.Leader(), advice)
+
+	member := fmt.Sprintf(`{"node_id":%q,"advertise_addr":%q}`, old.ID, old.RaftAddr())
+	c.MustDo("POST", "/ha/membership/remove", member)
+	r := c.Do("POST", "/ha/membership/add", []byte(member))
+	if r.ErrorCode() != "node_conflict" || !strings.Contains(string(r.Body), advice) {
+		t.Fatal(&r)
+	}
+	c.Crash(old)
+	old.Options.Bin = last
+	c.Begin(old)
+	c.MustDo("POST", "/ha/membership/add", member)
+	c.Nodes = all
+	c.MustAllHold("t", 0, want)
+}
+
+// A cluster of any release can be upgraded while all of its nodes are stopped.
+func TestAStoppedClusterOfAnyOldReleaseIsUpgraded(t *testing.T) {
+	eachRelease(t, func(t *testing.T, older, newer string) {
+		c := cluster.Run(t, 3, proc.Options{Bin: older, Args: []string{cluster.IgnorePriorities}})
+		pipelines := beginEveryState(t, c, 1)
+		want := c.ProduceCounted("t", 0, 10, 100)
+		pipelines.feed(5)
+		pipelines.feed(2)
+		upgradeAll(c, newer)
+		pipelines.feed(1)
+		c.MustAllHold("t", 0, want)
+		c.Crash(c.Leader())
+		pipelines.feed(5)
+		pipelines.verify()
+	})
+}
+
+func upgradeAll(c *cluster.Fixture, bin string) {
+	c.Crash(c.Nodes...)
+	for _, n := range c.Nodes {
+		n.Options.Bin = bin
+	}
+	c.Start(c.Nodes...)
 }

@@ -62,7 +62,7 @@ func TestForwardingOverTLS(t *testing.T) {
 
 func TestForwardingToAnOldRelease(t *testing.T) {
 	t.Parallel()
-	released := proc.V01.Binary(t)
+	released := proc.V08.Binary(t)
 	c := cluster.Prepare(t, 3, forwarding)
 	old, follower := c.Nodes[0], c.Nodes[1]
 	old.Options.Bin = released
@@ -73,7 +73,7 @@ func TestForwardingToAnOldRelease(t *testing.T) {
 		return err == nil && r.Status == 200
 	})
 	client := testkit.Connect(t, follower.Addr())
-	for i := range 10 { // that leader names no batch, so the reads go to it
+	for i := range 10 {
 		r, err := client.Do("PUT", "/kv/n/own", fmt.Append(nil, i))
 		if err != nil || r.Status != 200 {
 			continue

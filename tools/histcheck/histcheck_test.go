@@ -57,7 +57,7 @@ func TestThreeNodes(t *testing.T) {
 
 func TestAnOldReleaseIsUpgradedBetweenFaults(t *testing.T) {
 	testkit.LongOnly(t)
-	args := []string{"-duration", "20s", "-upgrade-from", proc.V04.Binary(t)}
+	args := []string{"-duration", "20s", "-upgrade-from", proc.V08.Binary(t)}
 	if output, code := histories(t, proc.Binary(t), args...); code != 0 || !strings.Contains(output, "upgrade:3") {
 		t.Errorf("exit status %d", code)
 	}

@@ -328,9 +328,8 @@ func TestToolDescribesAndResetsANewGroup(t *testing.T) {
 	g.until("the record is read again", func() bool { return g.reads["0"] == 2 })
 }
 
-// On the way each client goes from fetching by name to fetching by id, and back whenever an older node leads.
 func TestOldReleaseIsUpgradedWithoutARebalance(t *testing.T) {
-	older := proc.V03.Binary(t)
+	older := proc.V08.Binary(t)
 	t.Parallel()
 	c := &brokers{t: t, addrs: make([]string, 3)}
 	c.Fixture = cluster.Prepare(t, 3, proc.Options{Bin: older, Args: []string{cluster.IgnorePriorities}})

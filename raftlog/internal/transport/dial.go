@@ -174,6 +174,10 @@ func (t *Transport) call(id raft.ServerID, addr raft.ServerAddress, timeout time
 				return err
 			}
 		}
+		if err := t.recheck(&c.peer, false); err != nil {
+			t.disconnect(c)
+			return err
+		}
 		err := c.exchange(x, timeout, deadline)
 		var remote remoteError
 		if err == nil || errors.As(err, &remote) {

@@ -72,7 +72,7 @@ func newWireNode(t *testing.T, network *simnet.Network, id string, count int) *w
 		Self: func() Hello {
 			return Hello{
 				Cluster: [16]byte{7}, NodeID: id, RaftAddr: id + ":1",
-				HTTPAddr: id + ":2", Priority: 5, Version: 1<<16 | 3,
+				HTTPAddr: id + ":2", Priority: 5, Version: Version,
 			}
 		},
 		LocalDurable: n.disk.durable, WaitDurable: n.disk.wait, ParallelSync: true,

@@ -22,13 +22,13 @@ import (
 //
 //	| "ayder-ha" 8 | version 4 | cluster 16 | incarnation 16 | flags 1 | priority 4 |
 //	| id text | raft address text | HTTP address text |
-//	| HTTPS address text (1.1) | patience 4 | lease 4 (1.2) |
-//	| clock 8 | configuration 8 | count 4 | count × (id text, incarnation 16) (1.3) |
-//	| Kafka address text | Kafka TLS address text (1.6) | Kafka internal address text (1.8) | …
+//	| HTTPS address text | patience 4 | lease 4 |
+//	| clock 8 | configuration 8 | count 4 | count × (id text, incarnation 16) |
+//	| Kafka address text | Kafka TLS address text | Kafka internal address text | rack text | …
 //
-// The upper half of version is the major version, which must match. The lower half is the minor version, which
-// determines the fields present: a newer node may append fields, and an older one ignores them. That allows rolling
-// upgrades (version.go). Patience (the heartbeat timeout) and lease are in milliseconds, and the clock is in
+// The upper half of version is the major version, which must match. The lower half is the minor version: a newer node
+// may append fields, and an older one ignores them. That allows rolling upgrades (version.go).
+// Patience (the heartbeat timeout) and lease are in milliseconds, and the clock is in
 // Unix milliseconds. The configuration is the index of the newest one that the node knows to be committed,
 // followed by the members' incarnations as the node knows them.
 //
@@ -42,19 +42,18 @@ type Hello struct {
 	NodeID      string
 	RaftAddr    string // host:port
 	HTTPAddr    string // host:port
-	HTTPSAddr   string // host:port, empty for none; since MinorHTTPS
+	HTTPSAddr   string // host:port, empty for none
 	Priority    int
 	Version     uint32 // major<<16 | minor
-	Times       Times  // since MinorTimes
+	Times       Times
 
-	// Since MinorMembers.
 	ClockMs       uint64
 	Configuration uint64
 	Members       []Incarnation
 
-	KafkaAddr, KafkaTLSAddr string // host:port, empty for none; since MinorKafka
-	KafkaInternalAddr       string // since MinorRecovery
-	KafkaRack               string // likewise
+	KafkaAddr, KafkaTLSAddr string // host:port, empty for none
+	KafkaInternalAddr       string
+	KafkaRack               string
 }
 
 // Incarnation is a member's data directory, as a node knows it.
@@ -63,7 +62,7 @@ type Incarnation struct {
 	Dir [16]byte
 }
 
-// Times are the settings of a node that leases depend on. Zero means that its version does not report them.
+// Times are the settings of a node that leases depend on.
 type Times struct{ HeartbeatTimeout, Lease time.Duration }
 
 const helloMagic = "ayder-ha"
@@ -86,31 +85,20 @@ func encodeHello(b []byte, h *Hello) []byte {
 	b = appendText(b, h.NodeID)
 	b = appendText(b, h.RaftAddr)
 	b = appendText(b, h.HTTPAddr)
-	if h.Minor() >= MinorHTTPS {
-		b = appendText(b, h.HTTPSAddr)
+	b = appendText(b, h.HTTPSAddr)
+	b = binary.LittleEndian.AppendUint32(b, uint32(h.Times.HeartbeatTimeout.Milliseconds()))
+	b = binary.LittleEndian.AppendUint32(b, uint32(h.Times.Lease.Milliseconds()))
+	b = binary.LittleEndian.AppendUint64(b, h.ClockMs)
+	b = binary.LittleEndian.AppendUint64(b, h.Configuration)
+	b = binary.LittleEndian.AppendUint32(b, uint32(len(h.Members)))
+	for _, m := range h.Members {
+		b = append(appendText(b, m.ID), m.Dir[:]...)
 	}
-	if h.Minor() >= MinorTimes {
-		b = binary.LittleEndian.AppendUint32(b, uint32(h.Times.HeartbeatTimeout.Milliseconds()))
-		b = binary.LittleEndian.AppendUint32(b, uint32(h.Times.Lease.Milliseconds()))
-	}
-	if h.Minor() >= MinorMembers {
-		b = binary.LittleEndian.AppendUint64(b, h.ClockMs)
-		b = binary.LittleEndian.AppendUint64(b, h.Configuration)
-		b = binary.LittleEndian.AppendUint32(b, uint32(len(h.Members)))
-		for _, m := range h.Members {
-			b = append(appendText(b, m.ID), m.Dir[:]...)
-		}
-	}
-	if h.Minor() >= MinorKafka {
-		b = appendText(appendText(b, h.KafkaAddr), h.KafkaTLSAddr)
-	}
-	if h.Minor() >= MinorRecovery {
-		b = appendText(appendText(b, h.KafkaInternalAddr), h.KafkaRack)
-	}
-	return b
+	b = appendText(appendText(b, h.KafkaAddr), h.KafkaTLSAddr)
+	return appendText(appendText(b, h.KafkaInternalAddr), h.KafkaRack)
 }
 
-// Minor returns the minor version, which determines the fields at the hello's end.
+// Minor returns the minor version.
 func (h *Hello) Minor() uint32 { return h.Version & 0xffff }
 
 // flagFounding is the hello's flag Founding.
@@ -135,30 +123,22 @@ func decodeHello(body []byte) (Hello, error) {
 	h.Founding = f.Uint8()&flagFounding != 0
 	h.Priority = int(int32(f.Uint32()))
 	h.NodeID = string(readText(f))
-	h.RaftAddr = string(readText(f))
-	h.HTTPAddr = string(readText(f))
-	if h.Minor() >= MinorHTTPS {
-		h.HTTPSAddr = string(readText(f))
-	}
-	if h.Minor() >= MinorTimes {
-		h.Times.HeartbeatTimeout = time.Duration(f.Uint32()) * time.Millisecond
-		h.Times.Lease = time.Duration(f.Uint32()) * time.Millisecond
-	}
-	if h.Minor() >= MinorMembers {
-		h.ClockMs, h.Configuration = f.Uint64(), f.Uint64()
-		for count := f.Uint32(); count > 0 && !f.Failed(); count-- {
-			m := Incarnation{ID: string(readText(f))}
-			copy(m.Dir[:], f.Bytes(16))
-			h.Members = append(h.Members, m)
-		}
-	}
-	if h.Minor() >= MinorKafka {
-		h.KafkaAddr, h.KafkaTLSAddr = string(readText(f)), string(readText(f))
-	}
-	if h.Minor() >= MinorRecovery {
-		h.KafkaInternalAddr, h.KafkaRack = string(readText(f)), string(readText(f))
-	}
 	f.Require(h.NodeID != "")
+	if h.Minor() < OldestMinor { // it may end earlier, and is refused by name
+		return h, bodyError(f, kindHello)
+	}
+	h.RaftAddr = string(readText(f))
+	h.HTTPAddr, h.HTTPSAddr = string(readText(f)), string(readText(f))
+	h.Times.HeartbeatTimeout = time.Duration(f.Uint32()) * time.Millisecond
+	h.Times.Lease = time.Duration(f.Uint32()) * time.Millisecond
+	h.ClockMs, h.Configuration = f.Uint64(), f.Uint64()
+	for count := f.Uint32(); count > 0 && !f.Failed(); count-- {
+		m := Incarnation{ID: string(readText(f))}
+		copy(m.Dir[:], f.Bytes(16))
+		h.Members = append(h.Members, m)
+	}
+	h.KafkaAddr, h.KafkaTLSAddr = string(readText(f)), string(readText(f))
+	h.KafkaInternalAddr, h.KafkaRack = string(readText(f)), string(readText(f))
 	return h, bodyError(f, kindHello)
 }
 
@@ -241,6 +221,9 @@ func (t *Transport) checkPeer(conn net.Conn, own *Hello, peer Hello) error {
 		return fmt.Errorf("%w: node %q speaks version %d.%d, this node %d.%d", ErrRefused, peer.NodeID,
 			peer.Version>>16, peer.Version&0xffff, own.Version>>16, own.Version&0xffff)
 	}
+	if err := peer.Require(OldestMinor, OldestRelease); err != nil {
+		return fmt.Errorf("%w: %w", ErrRefused, err)
+	}
 	if peer.NodeID == own.NodeID {
 		return fmt.Errorf("%w: the peer calls itself %q, which is this node's id", ErrRefused, peer.NodeID)
 	}
@@ -251,6 +234,17 @@ func (t *Transport) checkPeer(conn net.Conn, own *Hello, peer Hello) error {
 		return nil
 	}
 	if err := t.o.Accept(peer); err != nil {
+		return fmt.Errorf("%w: %w", ErrRefused, err)
+	}
+	return nil
+}
+
+// recheck asks Options.Recheck about a peer that checkPeer has accepted.
+func (t *Transport) recheck(peer *Hello, entries bool) error {
+	if t.o.Recheck == nil {
+		return nil
+	}
+	if err := t.o.Recheck(peer, entries); err != nil {
 		return fmt.Errorf("%w: %w", ErrRefused, err)
 	}
 	return nil

@@ -15,7 +15,7 @@ import (
 var testHello = Hello{
 	Cluster: [16]byte{1, 15: 16}, Incarnation: [16]byte{2, 15: 3}, Founding: true,
 	NodeID: "node-1", RaftAddr: "10.0.0.1:7001", HTTPAddr: "[::1]:7002",
-	HTTPSAddr: "[::1]:7003", Priority: -3, Version: 1<<16 | MinorMembers,
+	HTTPSAddr: "[::1]:7003", Priority: -3, Version: Version,
 	Times: Times{300 * time.Millisecond, 200 * time.Millisecond}, ClockMs: 1234,
 	Configuration: 17, Members: []Incarnation{{"node-2", [16]byte{4}}, {"node-3", [16]byte{5}}},
 }
@@ -36,22 +36,18 @@ func TestNoHello(t *testing.T) {
 	}
 }
 
-// TestHelloOfAnotherMinorVersion: what an older node says ends earlier, what a newer one says goes on.
+// The hello of a node that is too old may end after its id, and that of a newer one may go on.
 func TestHelloOfAnotherMinorVersion(t *testing.T) {
 	older := testHello
 	older.Version = 1 << 16
 	_, f := opened(t, encodeHello(nil, &older))
-	heard, err := decodeHello(f.Rest())
-	older.HTTPSAddr = ""
-	older.Times = Times{}
-	older.ClockMs = 0
-	older.Configuration = 0
-	older.Members = nil
-	if err != nil || !reflect.DeepEqual(heard, older) {
+	body := f.Rest()
+	heard, err := decodeHello(body[:bytes.Index(body, []byte(older.NodeID))+len(older.NodeID)])
+	if err != nil || heard.NodeID != older.NodeID || heard.Version != older.Version {
 		t.Errorf("of an older node: %+v, %v", heard, err)
 	}
 	newer := testHello
-	newer.Version = 1<<16 | minorEnd
+	newer.Version = Version + 1
 	_, f = opened(t, append(encodeHello(nil, &newer), "and more"...))
 	if heard, err := decodeHello(f.Rest()); err != nil || !reflect.DeepEqual(heard, newer) {
 		t.Errorf("of a newer node: %+v, %v", heard, err)
@@ -80,12 +76,20 @@ func TestWhoMaySpeak(t *testing.T) {
 		{name: "anybody", as: ""},
 		{
 			name: "another minor version", as: "b",
-			there: func(o *Options) { self(o, func(h *Hello) { h.Version = 1<<16 | 9 }) },
+			there: func(o *Options) { self(o, func(h *Hello) { h.Version = Version + 1 }) },
 		},
 		{
 			name: "another major version", as: "b",
-			refused: "speaks version 1.3, this node 2.0", logsB: "speaks version 1.3",
+			refused: fmt.Sprintf("speaks version 1.%d, this node 2.0", VersionMinor), logsB: "speaks version 1.",
 			there: func(o *Options) { self(o, func(h *Hello) { h.Version = 2 << 16 }) },
+		},
+		{
+			name: "an older release there", as: "b", refused: "install Ayder " + OldestRelease + " on it first",
+			there: func(o *Options) { self(o, func(h *Hello) { h.Version = 1<<16 | OldestMinor - 1 }) },
+		},
+		{
+			name: "an older release here", as: "b", refused: `node "a" speaks protocol 1.2`, logsB: OldestRelease,
+			here: func(o *Options) { self(o, func(h *Hello) { h.Version = 1<<16 | 2 }) },
 		},
 		{
 			name: "the same name", as: "a", refused: `calls itself "a", which is this node's id`,

@@ -1,11 +1,8 @@
 package transport
 
 import (
-	"cmp"
 	"sync/atomic"
 	"time"
-
-	"github.com/hashicorp/raft"
 
 	"ayder/internal/codec"
 )
@@ -30,7 +27,7 @@ const clockDriftDivisor = 32
 
 // leasePromiseTo is the longest that a leader counts on a request to a node with that heartbeat timeout.
 func leasePromiseTo(leader Times, heartbeat time.Duration) time.Duration {
-	d := min(cmp.Or(leader.Lease, heartbeat), heartbeat)
+	d := min(leader.Lease, heartbeat)
 	return d + d/clockDriftDivisor
 }
 
@@ -46,19 +43,9 @@ func (t *Transport) timeUntil(end *atomic.Int64) time.Duration {
 	return max(time.Duration(end.Load())-t.peerTable.now(), 0)
 }
 
-// noteVote reads the rest of a vote for this node. A voter that does not say what it has promised may just have
-// promised all that it can.
-func (t *Transport) noteVote(id raft.ServerID, rest *codec.Reader) {
-	now := t.peerTable.now()
-	if rest.Len() >= 8 {
-		raiseTo(&t.leasePromises.voters, now+time.Duration(rest.Uint64()))
-		return
-	}
-	for _, p := range t.Peers() {
-		if p.ID == id {
-			raiseTo(&t.leasePromises.voters, now+leasePromiseTo(Times{}, p.Hello.Times.HeartbeatTimeout))
-		}
-	}
+// noteVote reads the rest of a vote for this node.
+func (t *Transport) noteVote(rest *codec.Reader) {
+	raiseTo(&t.leasePromises.voters, t.peerTable.now()+time.Duration(rest.Uint64()))
 }
 
 // LeasesLeft is how long this node, which has won term, must wait until no earlier leader has a lease.

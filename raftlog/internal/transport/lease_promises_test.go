@@ -5,8 +5,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"ayder/internal/codec"
 )
 
 // The candidate c has heard nothing from the leader a, so only b's vote can tell it of the lease.
@@ -50,8 +48,5 @@ func TestAWinnerWaitsForWhatItsVotersHavePromised(t *testing.T) {
 		}
 		waits("after the lease was given up", 3, 0)
 		waits("after another node may have led", 4, lease-silence)
-
-		c.noteVote("b", new(codec.NewReader(nil)))
-		waits("after the vote of an older version", 4, heartbeat)
 	})
 }

@@ -18,8 +18,8 @@ type Options struct {
 	Self func() Hello
 	// Accept refuses a peer; nil accepts all. Concurrent calls happen. May block for a while (a handshake's deadline).
 	Accept func(peer Hello) error
-	// Recheck refuses a request of a peer that Accept took: this node may have joined another cluster since. entries:
-	// it brings some. Must not block. Nil: never.
+	// Recheck refuses a request of or to a peer that Accept took: since then, this node may have joined another
+	// cluster, or the cluster's version may have risen. entries: the peer brings some. Must not block. Nil: never.
 	Recheck func(peer *Hello, entries bool) error
 	// LocalDurable is the index up to which this node's disk holds the log. Must not block.
 	LocalDurable func() uint64
@@ -66,8 +66,7 @@ type Options struct {
 	NowMs func() uint64
 	// Shortage goes with answers to heartbeats, to the leader's OnShortage. Offer goes with heartbeats, to the
 	// followers' OnOffer: the size of the leader's files, what compression saves of it, and an index that is committed,
-	// even if nothing has been in this term. An older version says nothing, which counts as 0. None may block; each may
-	// be nil.
+	// even if nothing has been in this term. None may block; each may be nil.
 	Shortage   func() uint64
 	OnShortage func(id raft.ServerID, level uint64)
 	Offer      func() (bytes, saved int64, index uint64)

@@ -121,6 +121,9 @@ func (p *pipeline) AppendEntries(
 	if err != nil {
 		return nil, err
 	}
+	if err := p.t.recheck(&p.c.peer, false); err != nil {
+		return nil, err
+	}
 	args.Entries = entries
 	p.t.match.observe(args.Term)
 	select {

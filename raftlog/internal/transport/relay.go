@@ -37,10 +37,6 @@ func (t *Transport) Relay(
 			return nil, err
 		}
 	}
-	if c.peer.Minor() < MinorRecovery {
-		t.disconnect(c)
-		return nil, fmt.Errorf("raftlog: relay: %s is not upgraded", id)
-	}
 	forget := context.AfterFunc(ctx, func() { t.disconnect(c) })
 	if response, err = askRelay(c.wire, request, t.o.Timeout); forget() && err == nil {
 		t.putIdle(c)

@@ -15,13 +15,7 @@ func TestRelay(t *testing.T) {
 		b := nodes[1]
 		never := make(chan struct{})
 		defer close(never)
-		if _, err := a.Relay(t.Context(), "b", "b:1", nil); err == nil || !strings.Contains(err.Error(), "upgraded") {
-			t.Errorf("to an older node: %v", err)
-		}
-		upgraded := func(o *Options) {
-			hello := o.Self()
-			hello.Version = Version
-			o.Self = func() Hello { return hello }
+		serving := func(o *Options) {
 			o.Relayed = func(peer Hello, request []byte) ([]byte, error) {
 				switch string(request) {
 				case "refuse":
@@ -39,7 +33,7 @@ func TestRelay(t *testing.T) {
 		}
 		for _, size := range []int{0, 1, relayBodyMax} {
 			if size <= 1 {
-				b.restart(upgraded) // which ends the idle connection, unnoticed
+				b.restart(serving) // which ends the idle connection, unnoticed
 				time.Sleep(2 * travel)
 			}
 			request := bytes.Repeat([]byte{'x'}, size)

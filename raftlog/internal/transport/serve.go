@@ -291,12 +291,7 @@ func (c *inbound) check(k kind, f *codec.Reader, h *raft.RPCHeader) error {
 		return fmt.Errorf("%w: node %q sent a request of %q", errMalformed, c.peer.NodeID, h.ID)
 	}
 	h.ID, h.Addr = c.name, c.name // not the message's memory, which the next one overwrites
-	if c.t.o.Recheck != nil {
-		if err := c.t.o.Recheck(&c.peer, k == kindAppend || k == kindInstall); err != nil {
-			return fmt.Errorf("%w: %w", ErrRefused, err)
-		}
-	}
-	return nil
+	return c.t.recheck(&c.peer, k == kindAppend || k == kindInstall)
 }
 
 // dispatch hands a decoded request to raft.

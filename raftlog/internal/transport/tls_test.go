@@ -150,7 +150,8 @@ func newTLSNode(t *testing.T, id string, server, client *tls.Config) *tlsNode {
 		}
 	}
 	n.Transport = New(Options{
-		Listener: ln, Dial: dial, Self: func() Hello { return Hello{NodeID: id, RaftAddr: string(n.addr)} },
+		Listener: ln, Dial: dial,
+		Self:         func() Hello { return Hello{Version: Version, NodeID: id, RaftAddr: string(n.addr)} },
 		LocalDurable: func() uint64 { return 0 }, WaitDurable: func(uint64) bool { return true },
 		Voters: func() []raft.ServerID { return []raft.ServerID{"a", "b"} },
 		Logger: slog.New(n.lines), Timeout: 10 * time.Second,

@@ -42,7 +42,7 @@ type Transport struct {
 
 	stored       atomic.Uint64 // the last index that this process has placed in the log
 	leaderCommit atomic.Uint64 // the highest commit index that a leader has told
-	commitKnown  atomic.Bool   // since this start a heartbeat has told it, or came from a leader whose version does not
+	commitKnown  atomic.Bool   // since this start a heartbeat has told it
 
 	mu           sync.Mutex // never held while anything waits
 	closed       bool
@@ -319,7 +319,7 @@ func (t *Transport) RequestVote(
 		decode: func(f *codec.Reader) {
 			decodeTermAnd(f, &resp.ProtocolVersion, &resp.Term, &resp.Granted)
 			if resp.Granted {
-				t.noteVote(id, f)
+				t.noteVote(f)
 			}
 		},
 	})

@@ -515,7 +515,8 @@ func overLoopback(t testing.TB) (a, b *Transport) {
 			t.Fatal(err)
 		}
 		tr := New(Options{
-			Listener: ln, Dial: dialTCP, Self: func() Hello { return Hello{NodeID: id, RaftAddr: ln.Addr().String()} },
+			Listener: ln, Dial: dialTCP,
+			Self:         func() Hello { return Hello{Version: Version, NodeID: id, RaftAddr: ln.Addr().String()} },
 			LocalDurable: func() uint64 { return 1 << 40 }, WaitDurable: func(uint64) bool { return true },
 			Voters: func() []raft.ServerID { return []raft.ServerID{"a", "b"} },
 		})

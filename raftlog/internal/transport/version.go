@@ -1,30 +1,26 @@
 package transport
 
-// The version of the protocol between nodes. Nodes with the same major version can form a cluster; a minor version only
-// adds things that older nodes can ignore. So a cluster is upgraded by restarting its nodes one at a time.
-// TestOldReleaseIsUpgradedNodeByNode in test/compat upgrades from each release and downgrades again.
+import "fmt"
 
-// The minor versions, by what each has added.
-const (
-	MinorHTTPS    = 1 + iota // the HTTPS address in the hello
-	MinorTimes               // heartbeat timeout and lease in the hello
-	MinorMembers             // the clock, and what the node knows of the members, in the hello
-	MinorPieces              // steps of pipelines that read nothing, and states with pending rows
-	MinorStreams             // Durable Streams
-	MinorKafka               // producers' sequences, null values, and the Kafka address in the hello
-	MinorQueues              // queue groups and delayed messages
-	MinorRecovery            // promises in votes, a TimeoutNow whose lease was given up; relays; excerpts; erasing
-	MinorReaders             // that no reader waits, in answers to AppendEntries
-	MinorHistory             // cursors, event ids and receipts that name their history; the keys' budget
-	MinorHeaders             // the headers that a push sends unchanged
-	MinorLogins              // pulls of issuers' keys; the headers of Standard Webhooks in a push; compressed batches
-	MinorJournals            // journals of pipelines; their patterns, dead letters, creators and updates; tiering
-	minorEnd
-)
-
-// The version that this program speaks.
+// The version of the protocol between nodes. A minor version only adds to the one before, so a cluster is upgraded by
+// restarting its nodes one at a time. docs/FORMAT.md says what each has added.
 const (
 	VersionMajor = 1
-	VersionMinor = minorEnd - 1
+	VersionMinor = 13
 	Version      = VersionMajor<<16 | VersionMinor
 )
+
+// A node runs only beside the last release. These change with every release.
+const (
+	OldestMinor   = 13
+	OldestRelease = "0.8.0"
+)
+
+// Require refuses a node that speaks less than a minor version, which that release has.
+func (h *Hello) Require(minor uint32, release string) error {
+	if h.Minor() >= minor {
+		return nil
+	}
+	return fmt.Errorf("node %q speaks protocol %d.%d, but needs at least %d.%d: install Ayder %s on it first",
+		h.NodeID, h.Version>>16, h.Minor(), VersionMajor, minor, release)
+}

@@ -20,8 +20,7 @@ import (
 // Raft builds heartbeats without a commit index, so we append the leader's, 8 bytes, from which a returning node learns
 // how far behind it is. The response ends with the follower's clock, 8 bytes of Unix milliseconds. After these come the
 // leader's offer (its log's size, its applied index, and what compression saves) and the follower's shortage of space,
-// 8 bytes each. Both end with the memory for idempotency keys, 8 bytes. Older versions omit these fields, and ignore
-// them.
+// 8 bytes each. Both end with the memory for idempotency keys, 8 bytes.
 //
 // The fields of raft's messages that the header's address replaced (Leader, Candidate) are not sent: raft reads them
 // only if that address is empty. appended at is nanoseconds since 1970, 0 for none.
@@ -29,7 +28,7 @@ import (
 // A message is decoded in place, into the request before it. The entries' data aliases the message's buffer, which is
 // not reused.
 
-// readOptional reads a number at the end of a message, 0 if the sender's version has none there.
+// readOptional reads a number at the end of a message, 0 if the sender has put none there.
 func readOptional(f *codec.Reader) uint64 {
 	if f.Len() < 8 {
 		return 0
@@ -184,7 +183,7 @@ func decodeEntry(f *codec.Reader, l *raft.Log) {
 const (
 	flagSuccess        = 1 << 0
 	flagNoRetryBackoff = 1 << 1
-	flagNoReaders      = 1 << 2 // nobody there waits for commits. Versions before 1.9 neither set nor read it
+	flagNoReaders      = 1 << 2 // nobody there waits for commits
 )
 
 func encodeAppended(b []byte, r *raft.AppendEntriesResponse) []byte {

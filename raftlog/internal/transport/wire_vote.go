@@ -15,11 +15,11 @@ import (
 //
 //	vote:        | term 8 | last index 8 | last term 8 | header | flags 1
 //	pre-vote:    the same without flags
-//	timeout now: | header | term whose lease was given up 8 (since 1.8)
+//	timeout now: | header | term whose lease was given up 8
 //	install:     | term 8 | last index 8 | last term 8 | header | snapshot version 4
 //	             | configuration index 8 | size 8 | configuration bytes
 //	answer:      | error text | fields of its kind …
-//	vote's:      | protocol version 4 | term 8 | granted 1 | nanoseconds left of its promises 8 (since 1.8)
+//	vote's:      | protocol version 4 | term 8 | granted 1 | nanoseconds left of its promises 8
 //	install's:   | protocol version 4 | term 8 | success 1
 //
 // The connection identifies the responder, so a response carries no id or address. InstallSnapshot's Peers are not

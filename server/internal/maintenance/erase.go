@@ -201,8 +201,7 @@ func (e *eraser) askLeader(task raftlog.LeaderTask) (err error) {
 
 // isPermanent reports whether an error is a refusal that waiting for a moment would not change.
 func isPermanent(err error) bool {
-	return errors.Is(err, problem.DiskFull) || errors.Is(err, problem.StorageFailed) ||
-		errors.Is(err, problem.NotUpgraded)
+	return errors.Is(err, problem.DiskFull) || errors.Is(err, problem.StorageFailed)
 }
 
 // await reports whether ok became true in time.
