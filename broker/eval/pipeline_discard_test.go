@@ -146,3 +146,26 @@ func TestDiscardingPassesADamagedSegment(t *testing.T) {
 		}
 	}
 }
+
+// A repair may leave a gap in a journal. Only a pipeline with open windows has lost something by that.
+func TestAPipelineWithoutStateOutlivesItsJournal(t *testing.T) {
+	for text, want := range map[string]error{
+		`"query":{"source":{"topic":"l"}}`: nil, counting(`"size_ms":1000000`): errJournalDamaged,
+	} {
+		f := newStore(t, 1, "l")
+		s := f.pipeline("p", text, "l")
+		f.produceTo("l", 0, `{"n":1}`)
+		s.drain()
+		damaged := engine.PipelineStep{
+			Pipeline: s.pipe.ID(), Number: s.steps, Records: [][]byte{{0xff}}, Summary: s.summary(),
+		}
+		f.commit(func(shard *engine.Shard, b *record.Batch) (any, error) {
+			return nil, shard.Steps().Add(b, f.topic("out").Partition(0), &damaged, nil)
+		})
+		f.produceTo("l", 0, `{"n":2}`)
+		s.restart()
+		if err := s.run().Err; err != want || (err == nil && (len(s.rows) != 2 || s.counts.Scanned != 2)) {
+			t.Errorf("%s: %v, %q, %+v", text, err, s.rows, s.counts)
+		}
+	}
+}

@@ -43,7 +43,8 @@ func (r *Executor) recoverSome() error {
 	if errors.Is(err, problem.TierUnavailable) {
 		return err
 	}
-	if err != nil && r.discards() && v.begun { // also for a damaged segment, which waiting does not heal
+	// A discard also covers a damaged segment, which waiting does not heal.
+	if err != nil && v.begun && (r.discards() || (err == errJournalDamaged && r.remembersNothing())) {
 		r.env.Logger.Warn("pipeline discards a state that it cannot load; its last dead letters may be missing",
 			"pipeline", r.pipe.Spec().Name, "error", err)
 		return r.recoverNothing()
@@ -54,6 +55,12 @@ func (r *Executor) recoverSome() error {
 // discards reports whether the state in the log is of no further use.
 func (r *Executor) discards() bool {
 	return r.recovery != nil && r.pipe.Spec().Discarded > r.recovery.Summary.Revision
+}
+
+// remembersNothing reports whether the pipeline's positions are all that it needs to go on.
+func (r *Executor) remembersNothing() bool {
+	plan, err := ReadPlan(r.pipe.Spec().Text)
+	return err == nil && !plan.Remembers()
 }
 
 func (r *Executor) recoverNext() error {
