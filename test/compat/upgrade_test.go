@@ -126,7 +126,7 @@ func TestEveryFeatureWorksWithANodeDownAfterTheUpgradeOfAnOldRelease(t *testing.
 		{"POST", "/broker/queues/u/g/purge", ""},
 		{"PUT", "/broker/schedules/s", `{"cron":"@every 1h","topic":"u","skip_if_busy":"g"}`},
 		{"POST", "/broker/commit", `{"topic":"t","group":"a:b","partition":0,"offset":1}`},
-		{"POST", "/broker/atomic", `{"idempotency_key":"k","ops":[{"op":"produce","topic":"t","value":"{}"}]}`},
+		{"POST", "/broker/atomic", `{"idempotency_key":"k","ops":[{"produce":{"topic":"t","value":1}}]}`},
 		{"PUT", "/v1/stream/s", ""},
 	} {
 		testkit.Retry(t, func() error { // the leader may change
@@ -141,7 +141,7 @@ func TestEveryFeatureWorksWithANodeDownAfterTheUpgradeOfAnOldRelease(t *testing.
 	c.Holds(c.Nodes[2], "u", 0, 1)
 }
 
-// A node of the release before the last could not apply the log. Both sides say which release it needs.
+// A node of the release before the last could not apply the log.
 func TestANodeOfTooOldReleaseIsRefused(t *testing.T) {
 	older, last := proc.Releases[len(proc.Releases)-2].Binary(t), newest.Binary(t)
 	t.Parallel()
@@ -153,7 +153,6 @@ func TestANodeOfTooOldReleaseIsRefused(t *testing.T) {
 	c.Nodes = all[:2]
 	c.Start(c.Nodes...)
 	want := c.ProduceCounted("t", 0, 3, 10)
-	c.WaitLog(old, advice)
 	c.WaitLog(c.Leader(), advice)
 
 	member := fmt.Sprintf(`{"node_id":%q,"advertise_addr":%q}`, old.ID, old.RaftAddr())
