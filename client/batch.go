@@ -14,7 +14,7 @@ const (
 	batchWaiting batchState = iota
 	batchUnderWay
 	batchStored // it ends once it is the oldest
-	batchFailed // only the oldest can
+	batchFailed // likewise
 )
 
 // batch is the messages of one request. In a producer it also has what became of them.

@@ -30,7 +30,7 @@ const (
 type rowOffer struct {
 	header               string
 	partitions, bytesMax int
-	refusedAt            time.Time // by an older leader, or by a gateway
+	refusedAt            time.Time // by a gateway, or by a leader that has made no offer
 }
 
 // rowOffers are those of a client, by the path of a topic's batches.

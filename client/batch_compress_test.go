@@ -100,7 +100,7 @@ func TestWhenABatchHasCompressedRows(t *testing.T) {
 		s.partitions = 5
 		produce("batch", large)
 
-		s.refuse = func(form string, _ int) (int, string) { // An older node leads now.
+		s.refuse = func(form string, _ int) (int, string) { // The new leader has made no offer.
 			return 400 * strings.Count(form, "rows"), "bad_ndjson"
 		}
 		produce("5rows batch", large)

@@ -20,7 +20,6 @@ type committer struct {
 	due      atomic.Bool
 	dueAt    chan time.Time        // has room for the one time that is sent while due is set
 	failure  atomic.Pointer[error] // of the latest automatic commit; none follows in the background
-	noLinger fallback
 }
 
 func newCommitter(p *progress, r *resets, wake signal) *committer {
@@ -79,13 +78,8 @@ func (c *committer) run(ctx context.Context) {
 
 // commitLingering makes a commit that nobody waits for, so the server may let it share another's write.
 func (c *committer) commitLingering(ctx context.Context, offsets []partitionOffset) error {
-	if !c.noLinger.active() {
-		q := Request{Query: url.Values{"linger_ms": {millis(commitLinger)}}, Wait: commitLinger}
-		if err := c.request(ctx, q, offsets); !c.noLinger.beginAfter(err) {
-			return err
-		}
-	}
-	return c.request(ctx, Request{}, offsets)
+	q := Request{Query: url.Values{"linger_ms": {millis(commitLinger)}}, Wait: commitLinger}
+	return c.request(ctx, q, offsets)
 }
 
 // failed returns the error of an automatic commit, until stop or the next commit.
@@ -137,7 +131,7 @@ func (c *committer) request(ctx context.Context, q Request, offsets []partitionO
 		return nil
 	}
 	if err := c.send(ctx, q, offsets); err != nil {
-		return err
+		return explainOldServer(err, "not_found")
 	}
 	for _, o := range offsets {
 		c.progress.noteCommit(topicPartition{o.Topic, o.Partition}, o.Offset)

@@ -285,22 +285,18 @@ func TestDeletedMessagesAreCommittedWithTheOpenBatch(t *testing.T) {
 	}, "0 poll 1 start", "0 poll 1 A", "0 commit @5 @1", "0 poll 1 B", "1000 commit @2")
 }
 
-func TestAMemberLeavesOutWhatAnOlderServerRefuses(t *testing.T) {
-	var w warnings
-	s := &script{polls: []string{"unknown_parameter", scriptedPage(0, 2, "")}}
-	s.commit = func(r *http.Request) (*http.Response, error) {
-		if r.URL.RawQuery != "" {
-			return respond(400, `{"error":"unknown_parameter"}`)
-		}
-		return respond(200, "{}")
+func TestAMemberEndsAtWhatAnOldServerRefuses(t *testing.T) {
+	for _, code := range []string{"unknown_parameter", "method_not_allowed"} {
+		s := &script{polls: []string{code}}
+		s.run(t, Options{}, untilOldServer(t, code), "0 poll 1 start")
 	}
-	s.run(t, w.options(), s.consuming(Group{}, 0, 500),
-		"0 poll 1 start", "0 poll 1", "100 commit @1 linger_ms=100", "100 commit @1", "500 poll 1 @2", "600 commit @2")
+	for _, code := range []string{"unknown_parameter", "unknown_field"} {
+		s := &script{polls: []string{scriptedPage(0, 2, `,"page":"A"`)}}
+		s.commit = func(*http.Request) (*http.Response, error) { return respond(400, `{"error":"`+code+`"}`) }
+		s.run(t, Options{}, untilOldServer(t, code), "0 poll 1 start", "0 poll 1 A", "100 commit @2 linger_ms=100")
+	}
+}
 
-	s = &script{polls: []string{
-		"unknown_parameter", scriptedPage(0, 1, ""), "method_not_allowed", scriptedPage(1, 2, ""),
-	}}
-	s.run(t, w.options(), s.consuming(Group{}),
-		"0 poll 1 start", "0 poll 1", "0 poll 1 @1", "0 commit @1", "0 poll 1", "0 commit @2", "0 poll 1")
-	w.want(t)
+func untilOldServer(t *testing.T, code string) func(context.Context, *Client) {
+	return func(ctx context.Context, c *Client) { wantOldServer(t, lastError(c.Consume(ctx, Group{})), Code(code)) }
 }

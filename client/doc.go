@@ -21,7 +21,7 @@
 // [ErrUncertain].
 //
 // A key from [IdempotencyKey] is remembered for an hour by default, or until the server needs the room. A later retry
-// would store a duplicate, so keep [Options.RetryFor] below that. Older servers treat all keys this way.
+// would store a duplicate, so keep [Options.RetryFor] below that.
 // [ReportDuplicate] tells whether such a key had been used.
 //
 // A context's deadline covers all attempts of a call. Its error also matches [ErrUnreachable] if the server was down,

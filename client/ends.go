@@ -36,7 +36,7 @@ func (m *membership) describe(ctx context.Context) ([]groupPartition, error) {
 		Truncated  bool
 	}
 	if err := m.client.DoJSON(ctx, q, &group); err != nil {
-		return nil, err
+		return nil, explainOldServer(err)
 	}
 	if group.Truncated {
 		return nil, fmt.Errorf("group %s has too many partitions for UntilEnd", m.group.Name)

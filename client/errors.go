@@ -22,6 +22,19 @@ var (
 	ErrNoToken = errors.New("cannot get a token")
 )
 
+// ErrOldServer means that the server lacks something which the client relies on. The error also matches the server's
+// refusal, if there was one. It stops a producer even with [ProducerOptions.OnFailure].
+var ErrOldServer = errors.New("this needs a server of version 0.8.0 or newer")
+
+// explainOldServer is for a request whose parameters and fields are the library's own, so that none is mistyped. more
+// are the further codes with which only an old server refuses it.
+func explainOldServer(err error, more ...Code) error {
+	if hasCode(err, "unknown_parameter", "unknown_field") || hasCode(err, more...) {
+		return fmt.Errorf("%w: %w", ErrOldServer, err)
+	}
+	return err
+}
+
 // Code names a refusal. A server lists all codes at /docs/errors, and errors.Is matches any of them:
 //
 //	errors.Is(err, client.Code("disk_full"))

@@ -25,7 +25,7 @@ type feed struct {
 
 	// Only run uses these.
 	streamTime time.Duration
-	onlyPolls  fallback
+	pollsUntil time.Time // because a proxy has held a stream back
 
 	mu    sync.Mutex
 	pages []*page
@@ -117,7 +117,7 @@ func (f *feed) change(apply func()) {
 	f.wake.send()
 }
 
-// run makes one request after another. Only a binary page shows that the server takes a high limit, and may stream.
+// run makes one request after another. High limits and streams are for binary pages, so it first sees one get through.
 func (f *feed) run(ctx context.Context, q Request, next following) error {
 	for binary, more := false, true; more; {
 		if binary {
@@ -126,13 +126,10 @@ func (f *feed) run(ctx context.Context, q Request, next following) error {
 			f.pace.credit(&q, pageMessages)
 		}
 		q.Query.Del("stream_ms")
-		if binary && q.Wait > 0 && !f.onlyPolls.active() {
+		if binary && q.Wait > 0 && !time.Now().Before(f.pollsUntil) {
 			q.Query.Set("stream_ms", millis(f.streamTime))
 		}
 		last, count, err := f.fetch(ctx, q)
-		if q.Query.Has("stream_ms") && f.onlyPolls.beginAfter(err) {
-			continue
-		}
 		if err != nil {
 			return err
 		}
@@ -167,7 +164,7 @@ func (f *feed) fetch(ctx context.Context, q Request) (last *page, count int, err
 	})
 	switch {
 	case arrivals.late && f.streamTime == streamTimeFirst:
-		f.onlyPolls.until = time.Now().Add(bufferedFor)
+		f.pollsUntil = time.Now().Add(bufferedFor)
 	case arrivals.late: // It may have been a hitch.
 		f.streamTime = streamTimeFirst
 	case last != nil && last.sent >= f.streamTime/2:

@@ -127,10 +127,9 @@ func TestASlowProgramIsOneResponseAheadAndPassesForNoProxy(t *testing.T) {
 }
 
 func TestAFeedPollsForAWhileWhereStreamsDoNotWork(t *testing.T) {
-	for s, pause := range map[*ticking]time.Duration{{buffers: true}: bufferedFor, {old: true}: upgradeEvery} {
-		simulate(t, "a", Options{}, s.serve, func(t *testing.T, c *Client) { s.read(t, c, 100, pause) })
-		s.wantStreams(t, "0 100 0 100 0")
-	}
+	s := &ticking{buffers: true}
+	simulate(t, "a", Options{}, s.serve, func(t *testing.T, c *Client) { s.read(t, c, 100, bufferedFor) })
+	s.wantStreams(t, "0 100 0 100 0")
 }
 
 func TestABrokenStreamGoesOnAfterItsLastWholePage(t *testing.T) {

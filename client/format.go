@@ -13,8 +13,8 @@ import (
 	"ayder/internal/binarypage"
 )
 
-// This file decides when batches and pages go as plain text, because a gateway or an older server does not pass their
-// binary or compressed form. All libraries have the same rules, and test/clients/format_test.go has the cases:
+// This file decides when batches and pages go as plain text, because a gateway does not pass their binary or compressed
+// form. All libraries have the same rules, and test/clients/format_test.go has the cases:
 //
 //   - If compressed rows, which only Go sends, are refused or too large, the topic's batches do without them for
 //     upgradeEvery.

@@ -123,7 +123,7 @@ func TestAWorkerThatStopsReleasesTheJobsOnTheirWay(t *testing.T) {
 		if !sleep(r.Context(), 20*time.Millisecond) {
 			return nil, r.Context().Err()
 		}
-		return respond(200, `{"messages":[{"receipt":"r"}]}`)
+		return respond(200, `{"messages":[{"id":"j","receipt":"r"}]}`)
 	}, func(t *testing.T, c *Client) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()

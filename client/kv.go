@@ -28,7 +28,7 @@ type Entry struct {
 	Value []byte
 	CAS   uint64 // grows with every change
 
-	History string // of CAS, for [WithHistory]; empty from older servers
+	History string // of CAS, for [WithHistory]; it may be empty
 }
 
 // KeyOption changes one write of a key.

@@ -19,7 +19,7 @@ type server struct {
 	rechecking atomic.Bool
 	unproven   atomic.Bool // it is a learned address that has not answered as its cluster, so it gets no calls
 
-	takesBinary atomic.Bool // it has said so; an older one would refuse a binary batch only after the upload
+	takesBinary atomic.Bool // it has said so; a gateway or a mock that does not gets only lines
 
 	pathChecked atomic.Bool // it is known whether a proxy takes the URL's path off
 	pathDropped atomic.Bool // none does; set before pathChecked

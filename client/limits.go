@@ -44,7 +44,7 @@ const (
 	batchBytesDefault  = 512 << 10
 	batchMessagesMax   = 100_000 // the server's limit for a batch that is routed by key
 	pageMessages       = 1000
-	binaryPageMessages = 16384    // The oldest servers refuse it, so it is only for those that are known to be new.
+	binaryPageMessages = 16384    
 	pageBytesFirst     = 32 << 10 // before the speed of the line is known
 	pageBytesMin       = 8 << 10
 	pageBytesMax       = 4 << 20 // With less, requests and garbage collections are most of the work.
@@ -57,7 +57,7 @@ const (
 	pollWait           = 3 * time.Second        // a failover can go unnoticed for this long
 	commitDelay        = 100 * time.Millisecond // from a handled record until its background commit is sent
 	commitLinger       = 100 * time.Millisecond // for which the server may hold that, to share another's write
-	upgradeEvery       = time.Minute            // a parameter that an older server has refused is tried again
+	upgradeEvery       = time.Minute            // a refused format, or overlapping batches, are tried again
 	paceTime           = 500 * time.Millisecond // a response has what the program handles in this time
 	staleAfter         = 2 * time.Second        // from its arrival, the rest of a member's page is dropped
 	streamTimeFirst    = 100 * time.Millisecond // for which a response goes on, until that is known to arrive in time

@@ -30,7 +30,6 @@ type member struct {
 
 	generation atomic.Uint64         // A poll with it hands over what it has revoked. The committer reads it too.
 	failure    atomic.Pointer[error] // from Fail, or errStopped once the loop is over
-	noSeries   fallback
 	hasOffset  map[string]bool // the topics, or the pattern, in which the group is known to have an offset
 	lost       error           // why it has to join again, if the caller's commit has shown that
 	forgotten  bool            // messages were yielded that the caller's next commit can no longer cover
@@ -94,13 +93,9 @@ func (m *member) run(ctx context.Context) (err error) {
 	return err
 }
 
-// lostPartitions reports whether some have gone to another member, or with their topic or its history. A server that
-// was downgraded refuses the field history.
+// lostPartitions reports whether some have gone to another member, or with their topic or its history.
 func lostPartitions(err error) bool {
-	codes := []Code{
-		ErrFenced, ErrDiverged, "unknown_member", "unknown_group", ErrUnknownTopic, "unknown_partition",
-		"unknown_field",
-	}
+	codes := []Code{ErrFenced, ErrDiverged, "unknown_member", "unknown_group", ErrUnknownTopic, "unknown_partition"}
 	return err != nil && slices.ContainsFunc(codes, func(c Code) bool { return errors.Is(err, c) })
 }
 
@@ -155,7 +150,7 @@ func (m *member) step(ctx context.Context) error {
 	case p != nil:
 		return m.handlePage(ctx, p)
 	case err != nil:
-		return m.handleRefusal(ctx, err)
+		return m.handleRefusal(err)
 	case len(m.open) == 0 && m.IdleTimeout > 0 && !time.Now().Before(m.idleAt):
 		m.idleAt = time.Time{}
 		if !m.yieldBatch(nil) {
@@ -197,9 +192,7 @@ func (m *member) beginFeed(ctx context.Context) error {
 	generation := m.generation.Load()
 	first := m.poll(generation, m.feed.token, wait)
 	if m.feed.token == "" {
-		if !m.noSeries.active() {
-			first.Query.Set("after", "start")
-		}
+		first.Query.Set("after", "start")
 		if read := m.progress.beyondCommit(stageRead); len(read) > 0 {
 			first.Method, first.ReadOnly = http.MethodPost, true
 			first.Body, _ = json.Marshal(object{"offsets": read}) // These types cannot fail.
@@ -226,22 +219,12 @@ func (m *member) poll(generation uint64, after string, wait time.Duration) Reque
 }
 
 // handleRefusal returns nil if the feed only has to begin again.
-func (m *member) handleRefusal(ctx context.Context, refusal error) error {
+func (m *member) handleRefusal(refusal error) error {
 	m.feed.drop()
-	switch {
-	case errors.Is(refusal, Code("page_unknown")), m.noSeries.beginAfter(refusal):
+	if errors.Is(refusal, Code("page_unknown")) {
 		return nil
-	case !errors.Is(refusal, Code("method_not_allowed")):
-		return refusal
-	case m.wait > 0: // This server reads only from the group's offsets, so the member may hold nothing when it polls.
-		m.warn("batches do not wait to fill, because that needs a server of version 0.4.0")
-		m.wait, m.dueAt = 0, time.Time{}
-		return m.yieldOpenBatch(ctx)
-	case m.ManualCommit || m.ManualDone || m.CommitEachPage:
-		return fmt.Errorf("reading on without a commit needs a server of version 0.4.0 or newer: %w", refusal)
 	}
-	m.CommitEachPage = true
-	return m.flush(ctx)
+	return explainOldServer(refusal, "method_not_allowed")
 }
 
 func (m *member) handlePage(ctx context.Context, p *page) error {

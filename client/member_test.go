@@ -1,6 +1,6 @@
 package client
 
-// Consumers and workers on slow lines, under rate limits and with old servers, in virtual time.
+// Consumers and workers on slow lines and under rate limits, in virtual time.
 
 import (
 	"cmp"
@@ -24,7 +24,7 @@ import (
 type backlog struct {
 	count, bytesPerSecond int
 	first                 int  // the size of the first message, if it is larger
-	old                   bool // it is of version 0.3.0, but refuses a large limit as 0.1.0 does
+
 
 	mu        sync.Mutex
 	heardAt   time.Time
@@ -36,22 +36,13 @@ type backlog struct {
 func (b *backlog) serve(r *http.Request) (*http.Response, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var body struct {
-		Offsets []struct{ Offset int }
-		Start   any
-	}
+	var body struct{ Offsets []struct{ Offset int } }
 	_ = json.NewDecoder(r.Body).Decode(&body)
 	call, from := path.Base(r.URL.Path), b.committed
 	if len(body.Offsets) > 0 {
 		from = body.Offsets[0].Offset
 	}
 	switch {
-	case b.old && body.Start != nil:
-		return respond(400, `{"error":"unknown_field"}`)
-	case b.old && call == "poll" && r.Method == http.MethodPost:
-		return respond(405, `{"error":"method_not_allowed"}`)
-	case b.old && len(r.URL.Query().Get("limit")) > len("1000"):
-		return respond(400, `{"error":"bad_parameter"}`)
 	case call == "join":
 		b.joins++
 	case time.Since(b.heardAt) > sessionDefault:
@@ -207,32 +198,6 @@ func TestABatchIsYieldedWhenItIsFullOrDue(t *testing.T) {
 		if got != "0+100 after 0s, 100+100 after 0s, 200+30 after 20s, " || b.committed != 200 || b.joins != 1 {
 			t.Errorf("%s %+v", got, b)
 		}
-	})
-}
-
-func TestWhatAnOldServerLacksIsSaid(t *testing.T) {
-	var w warnings
-	b := &backlog{count: 100, old: true}
-	simulate(t, "a", w.options(), b.serve, func(t *testing.T, c *Client) {
-		for _, g := range []Group{{Start: AtEnd()}, {ManualCommit: true}} {
-			var last error
-			for _, last = range c.Consume(t.Context(), g) {
-			}
-			if !strings.Contains(fmt.Sprint(last), "version 0.4.0") {
-				t.Errorf("%+v: %v", g, last)
-			}
-		}
-		next := 0
-		for batch, err := range c.Batches(t.Context(), Group{}, 1000, time.Hour) {
-			if err != nil || int(batch[0].Offset) != next {
-				t.Fatal(batch, err)
-			}
-			next += len(batch)
-			if next == b.count {
-				break
-			}
-		}
-		w.want(t, "batches do not wait")
 	})
 }
 

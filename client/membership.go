@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"math"
 	"net/http"
 	"net/url"
@@ -86,14 +85,10 @@ func (m *membership) join(ctx context.Context) (generation uint64, err error) {
 	switch generation, err = m.post(ctx, "/join", body); {
 	case errors.Is(err, Code("unknown_member")): // It was removed again before the server could answer.
 		return m.join(ctx)
-	case errors.Is(err, Code("unknown_field")) && m.group.Pattern != "":
-		return 0, fmt.Errorf("the option Pattern needs a server of version 0.7.0 or newer: %w", err)
-	case errors.Is(err, Code("unknown_field")):
-		return 0, fmt.Errorf("the option Start needs a server of version 0.4.0 or newer: %w", err)
 	case err == nil:
 		m.joined = true
 	}
-	return generation, err
+	return generation, explainOldServer(err)
 }
 
 // leave hands the partitions over at once. If it fails, the end of the session does the same.

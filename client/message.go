@@ -34,8 +34,7 @@ type Record struct {
 	Position
 	Message
 	// History names the log that the offset belongs to. Store it with the offset, for [Reader.History] and
-	// [Client.CheckOffset]. It is opaque, and may differ when a message is read again. Jobs and older servers have
-	// none.
+	// [Client.CheckOffset]. It is opaque, and may differ when a message is read again. Jobs have none.
 	History string `json:",omitempty"`
 }
 

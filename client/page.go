@@ -251,7 +251,7 @@ func cloneBoth(key, value []byte) ([]byte, []byte) {
 	return key, value
 }
 
-// decodeExtra reads the headers. Older servers send them in JSON.
+// decodeExtra reads the headers. They come in JSON if a gateway has cut the parameters off Accept.
 func (r *Record) decodeExtra(m *binarypage.Message) error {
 	var ok bool
 	if !m.Has(binarypage.BinaryExtra) {

@@ -12,7 +12,7 @@ import (
 
 const snappyCodec = binarypage.SnappyCodec
 
-// acceptStored asks for all that take can decode. Older servers ignore the parameters.
+// acceptStored asks for all that take can decode.
 const acceptStored = binarypage.Type + ";extra=binary;codecs=snappy, application/json;q=0.9"
 
 var errStoredBatch = errors.New("a compressed batch in the page is malformed")

@@ -12,7 +12,7 @@ import (
 // ProducerOptions configure a [Producer].
 type ProducerOptions struct {
 	// InFlight is how many batches may be under way at once. They keep their order. The default is 16. A rocket topic
-	// or an older server gets one at a time, and a slow server gets fewer.
+	// gets one at a time, and a slow server gets fewer.
 	InFlight int
 	// BatchBytes limits the size of a request before compression, unless a single message is larger. The producer
 	// holds InFlight times as much, and one batch more; with tiny messages, up to twice that. The default is 512 KiB,

@@ -325,7 +325,6 @@ func TestAProducerFallsBackToOneBatch(t *testing.T) {
 		status          int
 		code, parameter string
 	}{
-		{400, "unknown_parameter", afterParameter},
 		{503, "not_upgraded", afterParameter},
 		{400, "bad_parameter", afterParameter}, // A proxy drops the session's header.
 		{400, "needs_sealed", keyParameter},

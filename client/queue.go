@@ -37,7 +37,7 @@ type Job struct {
 	JSON json.RawMessage `json:",omitempty"`
 
 	// ID is the key by which to drop repeats: it is the same in every attempt, and no other message has it. Partition
-	// and offset are no such key, because a restore uses them again. With an older server it is made of those.
+	// and offset are no such key, because a restore uses them again.
 	ID string `json:"-"`
 }
 
@@ -85,9 +85,8 @@ func (c *Client) WorkWith(ctx context.Context, q Queue, o WorkOptions, run func(
 	w := &worker{
 		Queue: q, WorkOptions: o, client: c, path: path, run: run,
 		pageSize: newPageSize(q.Lease, takeBytesMax),
-		lastTake: make(chan struct{}),
+		lastTake: make(chan struct{}), acksAlone: ownRequests,
 	}
-	w.acksAlone.Store(ownRequests)
 	w.working, w.stop = context.WithCancelCause(ctx)
 	defer w.stop(nil)
 	if o.StopTimeout > 0 {
@@ -120,7 +119,7 @@ type worker struct {
 	lastTake  chan struct{} // closed when it has ended, so that it cannot get the jobs that are released
 
 	ackTakes  sync.RWMutex // read-locked by the takes that acknowledge a job, for the same reason
-	acksAlone atomic.Bool  // the server is older, or the program's DoJSON expects a request for each verdict
+	acksAlone bool  // the program's DoJSON expects a request for each verdict
 }
 
 // dispatch starts jobs until the worker stops, or has been idle for too long. It takes only those that can start at
@@ -233,8 +232,8 @@ func (w *worker) takeWithJSON(ctx context.Context, q Request) (jobs []Job, _ err
 }
 
 func (w *worker) jobOf(e *envelope, text json.RawMessage) Job {
-	if e.ID == "" {
-		e.ID = fmt.Sprintf("%s/%d/%d", w.Topic, e.Partition, e.Offset)
+	if e.ID == "" { // A stopped worker releases its jobs, so they keep their attempts.
+		w.stop(fmt.Errorf("%w: a job has no id", ErrOldServer))
 	}
 	record := Record{Topic: w.Topic, Position: e.Position, Message: e.message()}
 	return Job{record, e.Attempt, w.Group, e.Receipt, text, e.ID}
@@ -327,7 +326,7 @@ const ackLinger = 100 * time.Millisecond
 // ackAndTake acknowledges a job with a take, which saves the server a sync.
 func (w *worker) ackAndTake(ctx context.Context, job *Job) (next *Job, _ error) {
 	w.ackTakes.RLock() // before the check, so that no such take begins after a release
-	if w.working.Err() != nil || w.acksAlone.Load() {
+	if w.working.Err() != nil || w.acksAlone {
 		w.ackTakes.RUnlock()
 		return nil, w.send(ctx, "ack", job, url.Values{})
 	}
@@ -336,12 +335,8 @@ func (w *worker) ackAndTake(ctx context.Context, job *Job) (next *Job, _ error) 
 	q.Query.Set("linger_ms", millis(ackLinger))
 	taken, err := w.sendTake(ctx, q)
 	w.ackTakes.RUnlock()
-	switch {
-	case errors.Is(err, errUnknownParameter):
-		w.acksAlone.Store(true)
-		return w.ackAndTake(ctx, job)
-	case err != nil || len(taken) == 0:
-		return nil, err
+	if err != nil || len(taken) == 0 {
+		return nil, explainOldServer(err)
 	}
 	return &taken[0], nil
 }

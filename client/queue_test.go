@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-const delivery = `{"receipt":"r","headers":{"b":"1","a":"2"}}`
+const delivery = `{"id":"j","receipt":"r","headers":{"b":"1","a":"2"}}`
 
 // oneJob hands out one job, lets later takes wait in vain, and leaves the calls about the job to others.
 func oneJob(others network) network {
@@ -112,25 +112,19 @@ func TestAStoppedWorkerReportsUntilItsStopTimeout(t *testing.T) {
 	})
 }
 
-func TestAWorkerAcknowledgesWithItsNextTakeUnlessTheServerIsOlder(t *testing.T) {
-	for older, want := range map[bool][]string{false: {"take", "take", "take"}, true: {"take", "ack"}} {
-		var calls []string
-		answer := func(r *http.Request) (*http.Response, error) {
-			calls = append(calls, path.Base(r.URL.Path))
-			switch {
-			case older && r.URL.Query().Has("linger_ms"):
-				return respond(400, `{"error":"unknown_parameter"}`)
-			case !older && len(calls) < len(want):
-				return respond(200, `{"messages":[`+delivery+`]}`)
-			}
-			return respond(200, "{}")
+func TestAWorkerAcknowledgesWithItsNextTake(t *testing.T) {
+	var calls []string
+	answer := func(r *http.Request) (*http.Response, error) {
+		if calls = append(calls, path.Base(r.URL.Path)); len(calls) < 3 {
+			return respond(200, `{"messages":[`+delivery+`]}`)
 		}
-		simulate(t, "a", Options{}, oneJob(answer), func(t *testing.T, c *Client) {
-			run := func(context.Context, Job) error { return nil }
-			err := c.WorkWith(t.Context(), Queue{}, WorkOptions{Idle: time.Second}, run)
-			if err != nil || !slices.Equal(calls, want) {
-				t.Error(calls, err)
-			}
-		})
+		return respond(200, "{}")
 	}
+	simulate(t, "a", Options{}, oneJob(answer), func(t *testing.T, c *Client) {
+		run := func(context.Context, Job) error { return nil }
+		err := c.WorkWith(t.Context(), Queue{}, WorkOptions{Idle: time.Second}, run)
+		if err != nil || !slices.Equal(calls, []string{"take", "take", "take"}) {
+			t.Error(calls, err)
+		}
+	})
 }

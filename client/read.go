@@ -102,10 +102,10 @@ func (c *Client) CheckOffset(ctx context.Context, topic string, next Position, h
 	switch _, err := c.Do(ctx, q); {
 	case errors.Is(err, ErrDiverged) && len(resetsOf(err)) > 0:
 		return &resetsOf(err)[0], nil
-	case errors.Is(err, Code("offset_gone")), errors.Is(err, errUnknownParameter):
+	case errors.Is(err, Code("offset_gone")):
 		return nil, nil
 	default:
-		return nil, err
+		return nil, explainOldServer(err)
 	}
 }
 

@@ -172,11 +172,11 @@ func (r *partitionRead) handleRefusal(ctx context.Context, err error) error {
 	case r.next.offset == 0 && !r.Exact && earliestIn(refusal) > 0: // Offset 0 is the oldest message.
 		r.resets.report(OffsetReset{r.Topic, r.From.Partition, ResetDeleted, 0, earliestIn(refusal)})
 		r.goOnAt(earliestIn(refusal))
-	case errors.Is(err, errUnknownParameter) && r.next.history != "": // The server was downgraded.
-		r.next.history = ""
 	case refusal.Status == http.StatusRequestedRangeNotSatisfiable && !r.atLeader.Swap(true):
-	default:
+	case r.Query != nil && !r.begun && r.History == "": // The program's own parameters may be refused.
 		return err
+	default:
+		return explainOldServer(err)
 	}
 	return nil
 }
@@ -271,32 +271,8 @@ func (r *partitionRead) sendCommit(ctx context.Context, q Request, offsets []par
 	}
 	q.Path, q.name = groupPath(r.Group)+"/commit", r.Topic
 	q.Header, q.Budget = r.Header, r.Budget
-	err := r.client.post(ctx, q, object{"offsets": offsets}, nil)
-	if errors.Is(err, Code("not_found")) {
-		err = r.commitAtOldServer(ctx, offsets[0].Offset)
-	}
-	if err != nil {
+	if err := r.client.post(ctx, q, object{"offsets": offsets}, nil); err != nil {
 		return fmt.Errorf("commit offset %d: %w", offsets[0].Offset, err)
 	}
 	return nil
-}
-
-// commitAtOldServer is for one before 0.3.0. That expects either the next offset or, with --commit-is last, that of the
-// last message, and does not say which. The lower one skips nothing, and a read shows whether it was enough.
-func (r *partitionRead) commitAtOldServer(ctx context.Context, next uint64) error {
-	commit := func(offset uint64) error {
-		body := object{"group": r.Group, "topic": r.Topic, "partition": r.From.Partition, "offset": offset}
-		return r.client.post(ctx, Request{Path: "/broker/commit", Header: r.Header, Budget: r.Budget}, body, nil)
-	}
-	if err := commit(next - 1); err != nil {
-		return err
-	}
-	var unread struct{ Messages []Position }
-	q := Request{Path: partitionPath(r.Topic, r.Group, r.From.Partition), Header: r.Header, Budget: r.Budget}
-	q.Query = url.Values{"limit": {"1"}, "consistency": {"leader"}}
-	err := r.client.DoJSON(ctx, q, &unread)
-	if err != nil || len(unread.Messages) == 0 || unread.Messages[0].Offset >= next {
-		return err
-	}
-	return commit(next)
 }

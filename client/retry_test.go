@@ -243,7 +243,7 @@ func TestWritesMoveToTheLeader(t *testing.T) {
 			a, b       int
 		}{
 			{"each is a single node", "aa", 200, 200},
-			{"they are too old to say", "aa", 404, 404},
+			{"a gateway hides /leader", "aa", 404, 404},
 			{"the leader is not listed", "aa", 503, 503},
 			{"b leads", "ab", 503, 200},
 			{"b has handed over", "ba", 200, 503},

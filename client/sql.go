@@ -107,10 +107,8 @@ func (c *Client) SQLWith(ctx context.Context, o SQLOptions, statement string, pa
 		Deleted     []string `json:"deleted_topics"`
 		Name        string
 	}
-	if err := c.DoJSON(ctx, q, &got); errors.Is(err, Code("not_found")) {
-		return SQLResult{}, fmt.Errorf("this server has no SQL, and needs an upgrade: %w", err)
-	} else if err != nil {
-		return SQLResult{}, err
+	if err := c.DoJSON(ctx, q, &got); err != nil {
+		return SQLResult{}, explainOldServer(err, "not_found")
 	}
 	if len(got.Deleted) > 0 {
 		got.Warnings = append(got.Warnings, "topics were deleted during the query: "+strings.Join(got.Deleted, ", "))

@@ -193,7 +193,7 @@ func (w *window) send(b, before *batch) {
 
 // returned notes how the attempts of a batch have ended.
 func (w *window) returned(b *batch, q *Request, took time.Duration, calledBack bool, err error) {
-	b.state = batchWaiting
+	b.state, err = batchWaiting, explainOldServer(err)
 	w.size.adjust(w.options, q, w.client.root.rowOffers.of(q), err)
 	if !q.namesBatch() {
 		w.refusedAt = q.refusedAt
@@ -207,7 +207,7 @@ func (w *window) returned(b *batch, q *Request, took time.Duration, calledBack b
 	case w.ctx.Err() != nil:
 		w.stop(err)
 	case calledBack:
-	case q.namesBatch():
+	case q.namesBatch() && !errors.Is(err, ErrOldServer):
 		w.client.quota.noteRefusal(err)
 		if refusesNaming(err) {
 			w.aloneUntil = time.Now().Add(upgradeEvery)
@@ -280,9 +280,10 @@ func (w *window) fail(b *batch, err error) {
 	w.end(b)
 	w.failed = append(w.failed, b)
 	w.uncertain = w.uncertain || errors.Is(err, ErrUncertain)
-	if w.options.OnFailure == nil {
+	if w.options.OnFailure == nil || errors.Is(err, ErrOldServer) {
 		w.stop(err)
-	} else if !w.reporting {
+	}
+	if w.options.OnFailure != nil && !w.reporting {
 		w.reporting = true
 		go w.report()
 	}

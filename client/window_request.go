@@ -89,11 +89,9 @@ func (w *window) store(ctx context.Context, q *Request) (a ack, err error) {
 	return a, errTooLateToRetry
 }
 
-// refusesNaming reports whether a batch is refused only because it names another: by an older server, by a cluster with
-// one, or behind a proxy that drops the session's header.
-func refusesNaming(err error) bool {
-	return hasCode(err, "unknown_parameter", "not_upgraded", "bad_parameter")
-}
+// refusesNaming reports whether a batch is refused only because it names another: by a cluster that has not heard from
+// one of its nodes, or behind a proxy that drops the session's header.
+func refusesNaming(err error) bool { return hasCode(err, "not_upgraded", "bad_parameter") }
 
 // mayConcernOneMessage reports whether a part of a refused batch could be stored.
 func mayConcernOneMessage(err error) bool {
