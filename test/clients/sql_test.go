@@ -124,7 +124,7 @@ func TestSQLMistakesInGo(t *testing.T) {
 	if e, ok := errors.AsType[*client.Error](err); !ok || e.Line != 2 || e.Column != 6 {
 		t.Errorf("an unknown topic: %#v", err)
 	}
-	if _, err = c.SQL(t.Context(), "SELECT old_server FROM sales"); !strings.Contains(fmt.Sprint(err), "has no SQL") {
+	if _, err = c.SQL(t.Context(), "SELECT old_server FROM sales"); !errors.Is(err, client.ErrOldServer) {
 		t.Errorf("an old server: %v", err)
 	}
 	_, err = c.SQL(t.Context(), "SELECT cut_short FROM sales")

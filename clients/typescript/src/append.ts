@@ -95,7 +95,7 @@ export class Appender {
   /** It is the first that has stopped. Its flush throws why. */
   stoppedProducer?: { flush(): Promise<void> };
   readonly #bandwidth = new Bandwidth();
-  /** An old follower relays a new leader's offer, and yet refuses binary batches. */
+  /** The last response has offered binary batches. A gateway or a mock that does not gets only lines. */
   #isOffered = false;
 
   constructor(readonly transport: Transport) {

@@ -79,7 +79,7 @@ export class Batch {
   /** Those messages that were submitted have one, under their index. */
   readonly #outcomes = new Map<number, PendingOutcome>();
 
-  /** See docs/decisions/0043. Only the oldest batch can fail, and a stored one ends once it is the oldest. */
+  /** See docs/decisions/0043. A batch that is stored or has failed ends once it is the oldest. */
   state: "waiting" | "under way" | "stored" | "failed" = "waiting";
   leftAt = 0;
   /** It ends the attempts, while the batch is under way. */

@@ -1,5 +1,4 @@
 import { isOutage } from "./classify.js";
-import { Fallback } from "./fallback.js";
 import type { Offset, Progress } from "./progress.js";
 import type { Resets } from "./resets.js";
 import type { Call, Query } from "./transport.js";
@@ -29,7 +28,6 @@ export class Committer {
   #dueAt?: number;
   #timer?: ReturnType<typeof setTimeout>;
   #running?: BackgroundCommit;
-  readonly #noLinger = new Fallback();
 
   constructor(
     readonly progress: Progress,
@@ -86,7 +84,8 @@ export class Committer {
     const commit: BackgroundCommit = { abort: new AbortController(), isOvertaken: false };
     this.#running = commit;
     try {
-      await this.#sendLingering(offsets, { signal: commit.abort.signal });
+      // Nobody waits for this commit, so the server may let it share another's write.
+      await this.send(offsets, { signal: commit.abort.signal }, { linger_ms: lingerMs });
       if (!commit.isOvertaken) this.#noteCommit(offsets);
     } catch (error) {
       if (!commit.isOvertaken) this.failure = { error };
@@ -94,16 +93,6 @@ export class Committer {
     }
     if (this.#running === commit) this.#running = undefined;
     this.beginIfDue();
-  }
-
-  /** Nobody waits for this commit, so the server may let it share another's write. */
-  async #sendLingering(offsets: Offset[], call: CommitCall): Promise<unknown> {
-    try {
-      if (!this.#noLinger.isActive) return await this.send(offsets, call, { linger_ms: lingerMs });
-    } catch (error) {
-      if (!this.#noLinger.beginAfter(error)) throw error;
-    }
-    return this.send(offsets, call);
   }
 
   /** The commit that is under way is not aborted, because that would close its connection. */

@@ -34,6 +34,13 @@ export class UncertainError extends AyderError {
   override name = "UncertainError";
 }
 
+/** The server lacks something that the library relies on. `cause` is its refusal, if there was one. */
+export class OldServerError extends AyderError {
+  constructor(sign: string, options?: ErrorOptions) {
+    super(`this needs a server of version 0.8.0 or newer: ${sign}`, options);
+  }
+}
+
 /** Thrown by a job's handler to make the job a dead letter at once. */
 export class Reject extends Error {
   override name = "Reject";
@@ -51,6 +58,15 @@ export function refusal(status: number, body: string): ServerError {
 
 export function hasCode(error: unknown, ...codes: string[]): boolean {
   return error instanceof ServerError && codes.includes(error.code);
+}
+
+/**
+ * Is for a request whose parameters and fields are the library's own, so that none is mistyped. `more` are the further
+ * codes with which only an old server refuses it.
+ */
+export function explainOldServer<T>(cause: T, ...more: string[]): T | OldServerError {
+  const isOld = hasCode(cause, "unknown_parameter", "unknown_field", ...more);
+  return isOld ? new OldServerError((cause as ServerError).message, { cause }) : cause;
 }
 
 /** Returns the failure of a call's last attempt, also if an earlier one has left the call in doubt. */

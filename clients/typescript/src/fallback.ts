@@ -1,9 +1,7 @@
-import { hasCode } from "./errors.js";
+/** What was refused is tried again after this time, since the gateway or the cluster may have changed. */
+const retestEveryMs = 60_000;
 
-/** What an older server has refused is tried again after this time, since it may have been upgraded. */
-const upgradeEveryMs = 60_000;
-
-/** A time in which requests leave a parameter out. */
+/** A time in which requests do without something. */
 export class Fallback {
   #until = -Infinity;
 
@@ -11,14 +9,7 @@ export class Fallback {
     return performance.now() < this.#until;
   }
 
-  begin(ms = upgradeEveryMs): void {
+  begin(ms = retestEveryMs): void {
     this.#until = performance.now() + ms;
-  }
-
-  /** Tells whether an error may be the refusal of that parameter. The request is then worth making without it. */
-  beginAfter(error: unknown): boolean {
-    const isRefused = hasCode(error, "unknown_parameter") && !this.isActive;
-    if (isRefused) this.begin();
-    return isRefused;
   }
 }

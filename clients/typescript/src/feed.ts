@@ -134,7 +134,7 @@ export class Feed {
     this.#supply = this.token = undefined;
   }
 
-  /** Makes one request after another. Only a binary page shows that the server takes a high limit, and may stream. */
+  /** Makes one request after another. High limits and streams are for binary pages, so it first sees one arrive. */
   async #run(supply: Supply, first: PageRequest, next: Following): Promise<void> {
     let isBinary = false;
     for (let request: PageRequest | undefined = first; request; ) {
@@ -142,12 +142,7 @@ export class Feed {
       const streams = isBinary && Boolean(request.waitMs) && !this.#onlyPolls.isActive;
       const query = { ...request.query, limit, stream_ms: streams ? this.#streamMs : undefined };
       const arrivals = new Arrivals();
-      try {
-        await this.#fetch(supply, { ...request, query }, arrivals);
-      } catch (error) {
-        if (streams && this.#onlyPolls.beginAfter(error)) continue;
-        throw error;
-      }
+      await this.#fetch(supply, { ...request, query }, arrivals);
       const last = arrivals.last as Page;
       if (streams) this.#fitStreams(arrivals.isLate, last.sentMs);
       await supply.room.until(() => supply.pages.length < arrivals.count);

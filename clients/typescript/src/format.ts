@@ -1,5 +1,5 @@
-// When batches and pages go as plain text, because a gateway or an older server does not pass their binary form. All
-// libraries have the same rules, and test/clients/format_test.go has the cases:
+// When batches and pages go as plain text, because a gateway does not pass their binary form. All libraries have the
+// same rules, and test/clients/format_test.go has the cases:
 //
 // - If a binary attempt is refused, or its page does not decode, it is repeated as text at once.
 // - If its outcome is unknown, the usual retries are text.

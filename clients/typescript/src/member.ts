@@ -2,8 +2,7 @@ import { onAbort, outlast } from "./abort.js";
 import { Committer } from "./committer.js";
 import type { ConsumeOptions } from "./consumer.js";
 import { Ends } from "./ends.js";
-import { AyderError, hasCode, ServerError } from "./errors.js";
-import { Fallback } from "./fallback.js";
+import { explainOldServer, hasCode, ServerError } from "./errors.js";
 import { Feed, type PageRequest } from "./feed.js";
 import { type Group, heartbeatsPerSession, Membership } from "./membership.js";
 import { binaryPageMessages, Pace, pageMessages } from "./pace.js";
@@ -24,7 +23,6 @@ const partitionsLost = [
   "unknown_topic",
   "unknown_partition",
   "offset_out_of_range",
-  "unknown_field", // A server that was downgraded refuses histories.
 ];
 
 /** A consumer's options, with the defaults filled in. */
@@ -57,7 +55,6 @@ export class Member {
   readonly #committer: Committer;
   readonly #resets: Resets;
   readonly #ends: Ends;
-  readonly #noSeries = new Fallback();
 
   /** A poll with it hands over what it has revoked. */
   #generation = 0n;
@@ -71,9 +68,6 @@ export class Member {
   /** The next commit of the program throws this, because some of what it stands for can no longer be committed. */
   #forgotten?: Error;
 
-  /** These two can change for an older server. */
-  #commitsEachPage: boolean;
-  #batchWaitMs: number;
   /** This is the batch that is filling. */
   #open: StoredRecord[] = [];
   #dueAt = 0;
@@ -88,10 +82,8 @@ export class Member {
     readonly settings: Settings,
   ) {
     const { group, batches } = settings;
-    this.#commitsEachPage = Boolean(settings.commitEachPage);
-    this.#batchWaitMs = batches?.waitMs ?? 0;
     this.#membership = new Membership(transport, group, this.#waker);
-    const most = this.#commitsEachPage ? pageMessages : binaryPageMessages; // A page is what a crash can repeat.
+    const most = settings.commitEachPage ? pageMessages : binaryPageMessages; // A page is what a crash can repeat.
     this.#feed = new Feed(transport, new Pace(group.sessionMs, batches?.size ?? 1, most), this.#waker);
     this.#progress = new Progress(!settings.autoDone);
     this.#resets = new Resets(transport, group.name, settings);
@@ -135,11 +127,11 @@ export class Member {
   // Joining
 
   async #join(): Promise<void> {
-    const { autoCommit, autoDone, batches } = this.settings;
+    const { autoCommit, autoDone, batches, commitEachPage } = this.settings;
     this.#generation = await this.#membership.join(this.#stop.signal);
     this.#hasOffset.clear();
     this.#resets.noteJoin();
-    if (autoCommit && (!autoDone || !(batches || this.#commitsEachPage))) this.#committer.start();
+    if (autoCommit && (!autoDone || !(batches || commitEachPage))) this.#committer.start();
   }
 
   /** Drops all that the member holds, so that it reads from the group's offsets. */
@@ -178,7 +170,7 @@ export class Member {
     }
     const { page, failure } = this.#feed.take();
     if (page) yield* this.#handlePage(page);
-    else if (failure) yield* this.#handleRefusal(failure.error);
+    else if (failure) this.#handleRefusal(failure.error);
     else if (this.#open.length > 0) yield* this.#yieldDueBatch();
     else if (performance.now() >= this.#idleAt) {
       this.#idleAt = undefined;
@@ -206,14 +198,14 @@ export class Member {
 
   /** Reads on after all that the member has. The feed goes on by itself, unless a poll would hand partitions over. */
   async #beginFeed(): Promise<void> {
-    const { untilEnd, group } = this.settings;
+    const { untilEnd, commitEachPage, group } = this.settings;
     if (untilEnd) await this.#ends.find(this.#stop.signal);
     const waitMs = Math.ceil(Math.min(untilEnd ? this.#ends.waitMs : pollMs, group.sessionMs / heartbeatsPerSession));
     // Without this, the feed goes on only behind a truncated page. A stream would make a commit of each message.
-    const aheadWaitMs = untilEnd || this.#commitsEachPage ? 0 : waitMs;
+    const aheadWaitMs = untilEnd || commitEachPage ? 0 : waitMs;
     const generation = this.#generation;
     const { token } = this.#feed;
-    const first = this.#poll(generation, token ?? (this.#noSeries.isActive ? undefined : "start"), waitMs);
+    const first = this.#poll(generation, token ?? "start", waitMs);
     const offsets = token ? [] : this.#progress.beyondCommit("read");
     this.#membership.forgetChanges();
     this.#feed.begin(offsets.length > 0 ? { ...first, method: "POST", body: toBody({ offsets }) } : first, (page) => {
@@ -230,21 +222,9 @@ export class Member {
   }
 
   /** Returns if the feed only has to begin again. */
-  async *#handleRefusal(cause: unknown): Yielding {
+  #handleRefusal(cause: unknown): void {
     this.#feed.drop();
-    if (hasCode(cause, "page_unknown") || this.#noSeries.beginAfter(cause)) return;
-    if (!hasCode(cause, "method_not_allowed")) throw cause;
-    // This server reads only from the group's offsets, so the member may hold nothing when it polls.
-    if (this.#batchWaitMs > 0) {
-      this.warn("batches do not wait to fill, because that needs a server of 0.4.0 or newer");
-      this.#batchWaitMs = 0;
-      return yield* this.#yieldOpenBatch();
-    }
-    if (!this.settings.autoCommit || !this.settings.autoDone || this.#commitsEachPage) {
-      throw new AyderError("reading on without a commit needs a server of 0.4.0 or newer", { cause });
-    }
-    this.#commitsEachPage = true;
-    await this.#flush();
+    if (!hasCode(cause, "page_unknown")) throw explainOldServer(cause, "method_not_allowed");
   }
 
   async *#handlePage(page: Page): Yielding {
@@ -264,7 +244,7 @@ export class Member {
       if (isAtEnd) return yield* this.#stopWithOthers();
     }
     yield* this.#yieldDueBatch();
-    if (this.#commitsEachPage || !this.#committer.runs) await this.#flush();
+    if (this.settings.commitEachPage || !this.#committer.runs) await this.#flush();
   }
 
   /** Drops the progress in deleted topics whose names the page adds again, and a commit that may have some of it. */
@@ -315,7 +295,7 @@ export class Member {
         if (this.#groupHasChanged) return false;
       }
       if (!batches) yield* this.#yield(this.#read(page), page);
-      else if (this.#fillBatch(page, batches.size)) yield* this.#yieldOpenBatch();
+      else if (this.#fillBatch(page, batches.size, batches.waitMs)) yield* this.#yieldOpenBatch();
       else break;
       if (this.#groupHasChanged || this.#feed.isStale(page)) return false;
     }
@@ -344,9 +324,9 @@ export class Member {
   }
 
   /** Tells whether the page has filled the open batch. */
-  #fillBatch(page: Page, size: number): boolean {
+  #fillBatch(page: Page, size: number, waitMs: number): boolean {
     const batch = this.#open;
-    if (batch.length === 0) this.#dueAt = performance.now() + this.#batchWaitMs;
+    if (batch.length === 0) this.#dueAt = performance.now() + waitMs;
     while (batch.length < size && page.left > 0) batch.push(this.#read(page));
     return batch.length === size;
   }
@@ -520,7 +500,7 @@ export class Member {
   }
 
   async commitForProgram(): Promise<void> {
-    if (this.#lost) throw this.#lost; // After the loop, an older server would accept it in a topic made anew.
+    if (this.#lost) throw this.#lost;
     const offsets = this.#progress.beyondCommit(this.settings.autoDone ? "yielded" : "done");
     const forgotten = this.#forgotten;
     this.#forgotten = undefined;

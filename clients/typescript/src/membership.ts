@@ -1,4 +1,4 @@
-import { AyderError, hasCode } from "./errors.js";
+import { AyderError, explainOldServer, hasCode } from "./errors.js";
 import type { TopicPartition } from "./progress.js";
 import { type Call, pathOf, type Query, type Transport } from "./transport.js";
 import { type Int64, toBody } from "./values.js";
@@ -71,7 +71,11 @@ export class Membership {
 
   post<T>(verb: string, fields: object, call: Pick<Call, "signal" | "write">, query?: Query): Promise<T> {
     const path = pathOf(this.segments(verb), query);
-    return this.transport.do({ ...this.common, ...call, method: "POST", path, body: toBody(fields) });
+    return this.#do({ ...call, method: "POST", path, body: toBody(fields) });
+  }
+
+  #do<T>(call: Call): Promise<T> {
+    return this.transport.do<T>({ ...this.common, ...call }).catch((error) => Promise.reject(explainOldServer(error)));
   }
 
   /**
@@ -99,9 +103,7 @@ export class Membership {
       return generation;
     } catch (cause) {
       if (hasCode(cause, "unknown_member")) return this.join(signal); // It was removed before the server could answer.
-      if (!(start || pattern) || !hasCode(cause, "unknown_field")) throw cause;
-      if (pattern) throw new AyderError("a pattern needs a server of version 0.7.0 or newer", { cause });
-      throw new AyderError("the option start needs a server of version 0.4.0 or newer", { cause });
+      throw cause;
     }
   }
 
@@ -158,8 +160,7 @@ export class Membership {
   /** Returns the group's partitions in the member's topics. */
   async describe(signal: AbortSignal): Promise<GroupPartition[]> {
     const path = pathOf(this.segments(), { whole_topics: 1, consistency: "leader" });
-    const call = { ...this.common, method: "GET", path, signal };
-    const { partitions, truncated } = await this.transport.do<Description>(call);
+    const { partitions, truncated } = await this.#do<Description>({ method: "GET", path, signal });
     if (truncated) throw new AyderError(`the group ${this.group.name} has too many partitions for untilEnd`);
     return partitions
       .filter((p) => reads(this.group, p.topic))

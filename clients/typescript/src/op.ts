@@ -16,7 +16,7 @@ export function produce(
 /** A key's cas, and the history of the entry that had it. */
 type Version = { cas?: bigint; history?: string };
 
-/** Older servers refuse a history, even if it is null. */
+/** An empty history is none. */
 const historyField = (history?: string) => (history ? { history } : {});
 
 /** Sets a key. With `cas`, the key must have that one, or for 0n must not exist. */

@@ -1,6 +1,6 @@
-/** Any server accepts this limit on a page's messages. */
+/** This limits the messages of a page in JSON, and of one that is committed as a whole. */
 export const pageMessages = 1000;
-/** One that sends binary pages accepts this. */
+/** This limits those of any other. */
 export const binaryPageMessages = 16384;
 /** A response has what the program handles in this time. */
 const paceMs = 500;

@@ -19,7 +19,7 @@ import {
 import { type Int64, parseBytes, recordOf, type StoredRecord, toHeaders, toRecord, type WireRecord } from "./values.js";
 
 const binaryType = "application/vnd.ayder.page";
-/** The Accept header of a poll. Older servers answer JSON. */
+/** The Accept header of a poll. */
 export const pageTypes = `${binaryType};extra=binary, application/json;q=0.9`;
 
 /** In a stream, each page follows its size and when it was sent. */
@@ -218,7 +218,7 @@ function fromBinary(pieces: Uint8Array[], sentMs: number): Page {
   return new Page(wire, runs, true, sentMs);
 }
 
-/** Older servers write them in JSON. */
+/** They come in JSON if a gateway has cut the parameters off Accept. */
 function headersOf(extra: Uint8Array, flags: number): Record<string, Uint8Array> {
   return flags & hasBinaryExtra ? headersIn(extra, flags) : toHeaders(parseBytes(extra));
 }

@@ -17,8 +17,8 @@ const blockedBytes = 1 << 10;
 
 export interface ProducerOptions {
   /**
-   * How many batches may be under way at once. They keep their order. The default is 16. A rocket topic and an older
-   * server get one at a time, and a browser sends one at a time.
+   * How many batches may be under way at once. They keep their order. The default is 16. A rocket topic gets one at a
+   * time, and a browser sends one at a time.
    */
   inFlight?: number;
   /**

@@ -1,5 +1,5 @@
 import { onAbort, outlast, sleep } from "./abort.js";
-import { hasCode, Reject } from "./errors.js";
+import { explainOldServer, hasCode, OldServerError, Reject } from "./errors.js";
 import { type Budget, cleanupMs, pathOf, pollMs, type Query, type Transport } from "./transport.js";
 import { type Abortable, type Job, toRecord, type WireRecord, wrongType } from "./values.js";
 
@@ -22,7 +22,7 @@ export interface WorkOptions extends Abortable {
 }
 
 interface Taken {
-  messages: (WireRecord & { attempt: number; receipt: string; id?: string })[];
+  messages: (WireRecord & { attempt: number; receipt: string; id: string })[];
 }
 
 /** The id is not enumerable, because programs compare and print jobs. One that a program sets itself is. */
@@ -56,8 +56,6 @@ export class Worker {
   readonly #takes = new Set<Promise<Taken>>();
   readonly #budget: Budget = {};
   readonly #leaseMs: number;
-  /** The server is older. */
-  #acksAlone = false;
 
   constructor(
     readonly transport: Transport,
@@ -91,7 +89,9 @@ export class Worker {
       for (let wire = taken.shift(); wire; wire = taken.shift()) {
         const { attempt, receipt } = wire;
         const job = Object.assign(toRecord(this.topic, wire), { attempt, group: this.group, receipt });
-        addId(job, wire.id ?? `${job.topic}/${job.partition}/${job.offset}`);
+        // A stopped worker releases its jobs, so they keep their attempts.
+        if (!wire.id) this.#stop.abort(new OldServerError("a job has no id"));
+        addId(job, wire.id);
         taken.push(...(await this.#handle(job)));
       }
     }
@@ -158,20 +158,15 @@ export class Worker {
         return [];
       }
       this.transport.warn(`the ${verdict} of ${nameOf(lease.job)} was not confirmed, so it may run again`, error);
-      throw error;
+      throw explainOldServer(error);
     }
   }
 
   /** Acknowledges a job with a take if it can, which saves the server a sync. */
   async #tell(lease: Lease, verdict: string, query: Query, signal: AbortSignal): Promise<Taken["messages"]> {
-    if (verdict === "ack" && !this.#acksAlone && !this.#stop.signal.aborted) {
+    if (verdict === "ack" && !this.#stop.signal.aborted) {
       const take = { ack: lease.job.receipt, wait_ms: ackLingerMs, linger_ms: ackLingerMs, lease_ms: this.#leaseMs };
-      try {
-        return await this.#messagesOf(this.#post<Taken>("take", take, signal, ackLingerMs));
-      } catch (error) {
-        if (!hasCode(error, "unknown_parameter")) throw error;
-        this.#acksAlone = true;
-      }
+      return this.#messagesOf(this.#post<Taken>("take", take, signal, ackLingerMs));
     }
     await this.#post(verdict, query, signal);
     return [];

@@ -1,5 +1,5 @@
 import type { Limits } from "./deadline.js";
-import { hasCode, ServerError } from "./errors.js";
+import { explainOldServer, hasCode, ServerError } from "./errors.js";
 import type { Page } from "./page.js";
 import { nameOf, type Offset, type Progress, type TopicPartition } from "./progress.js";
 import { pathOf, type Transport } from "./transport.js";
@@ -67,7 +67,7 @@ export async function checkOffset(transport: Transport, at: Offset, limits: Limi
     await transport.do({ method: "GET", path, ...limits });
   } catch (error) {
     if (hasCode(error, "diverged")) return resetsOf(error)[0];
-    if (!hasCode(error, "offset_gone", "unknown_parameter")) throw error; // An older server knows no histories.
+    if (!hasCode(error, "offset_gone")) throw explainOldServer(error);
   }
   return undefined;
 }

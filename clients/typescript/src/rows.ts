@@ -13,7 +13,7 @@ const [delayBytes, headerHeadBytes] = [8, 6];
 const [nameLengthMax, delayMsMax] = [0xffff / 3, 2 ** 62];
 /** JSON needs these around the parts of a message. */
 const [lineBytes, nullLineBytes, keyBytes, delayFieldBytes, headersBytes, pairBytes] = [17, 14, 13, 12, 18, 8];
-/** Longer text stays text, or a third more could exceed an older server's limit. */
+/** Longer text stays text in a line, because base64 would add a third. */
 const shortLengthMax = 4096;
 const [space, quote, backslash, tilde] = [0x20, 0x22, 0x5c, 0x7e];
 
@@ -54,7 +54,7 @@ export class Row {
   delayMs = 0;
   /** It is that of its key, value and extra. */
   length = 0;
-  /** It is about the size of its line. Limits count this, so that they hold with an older server. */
+  /** It is about the size of its line. Limits count this, so that they also hold for plain text. */
   bytes = lineBytes;
 
   /** Counting the escapes of a text takes time, so that is done only if its batch `isLimited`. */
@@ -63,7 +63,7 @@ export class Row {
     { key, headers, delayMs }: Omit<Message, "value">,
     readonly isLimited = false,
   ) {
-    // An older server reads short values and keys many times faster in base64, if their lines have nothing else.
+    // Short values and keys are faster to measure, and for the server to read, in base64, if their lines have no more.
     const keepsText = !isLimited || value === null || isLong(value) || isLong(key) || Boolean(headers || delayMs);
     if (value === null) {
       this.flags |= isNull;

@@ -1,6 +1,6 @@
 // A statement of SQL as a call, and its result.
 import { type CallOptions, limitsOf } from "./deadline.js";
-import { AyderError, ServerError } from "./errors.js";
+import { AyderError, explainOldServer, ServerError } from "./errors.js";
 import { pathOf, type Transport } from "./transport.js";
 import { positive, randomID, toBody, wrongType } from "./values.js";
 
@@ -113,11 +113,8 @@ function toResult<Row>(wire: WireResult<Row>): SQLResult<Row> {
 
 function explain(error: unknown): never {
   if (!(error instanceof ServerError)) throw error;
-  const { status, code, details } = error;
-  if (code === "not_found") {
-    throw new ServerError(status, { ...details, message: "this server has no SQL, and needs an upgrade" });
-  }
-  throw details.line && details.column ? new SQLError(status, details) : error;
+  const { status, details } = error;
+  throw details.line && details.column ? new SQLError(status, details) : explainOldServer(error, "not_found");
 }
 
 /** Is JSON.parse, except that a number which would be rounded becomes a bigint or a string. */

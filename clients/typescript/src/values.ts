@@ -44,7 +44,7 @@ export interface StoredRecord extends Position {
   headers: Record<string, Uint8Array>;
   /**
    * Names the log that the offset belongs to: store it with the offset, for `checkOffset`. It is opaque, and may differ
-   * when a message is read again. Jobs and older servers have none.
+   * when a message is read again. Jobs have none.
    */
   history?: string;
   /** The value as UTF-8, and empty for a tombstone. */
@@ -66,8 +66,7 @@ export interface Job extends StoredRecord {
   receipt: string;
   /**
    * The key by which to drop repeats: it is the same in every attempt, and no other message has it. Partition and offset
-   * are no such key, because a restore uses them again. With an older server it is made of those. A worker's jobs all
-   * have it.
+   * are no such key, because a restore uses them again. A worker's jobs all have it.
    */
   readonly id?: string;
 }
@@ -90,7 +89,7 @@ export interface Entry {
   value: Uint8Array;
   readonly text: string;
   cas: bigint;
-  /** To pass along with `cas`. Older servers give none. */
+  /** To pass along with `cas`. */
   readonly history?: string;
   /** Parses the value. */
   json<T = unknown>(): T;

@@ -2,7 +2,15 @@ import type { Appender, Stored } from "./append.js";
 import { Batch, type Failure, type PendingOutcome } from "./batch.js";
 import { hasStatus, isGatewayError } from "./classify.js";
 import { timerMsMax } from "./deadline.js";
-import { hasCode, refusalIn, toError, UnavailableError, UncertainError } from "./errors.js";
+import {
+  explainOldServer,
+  hasCode,
+  OldServerError,
+  refusalIn,
+  toError,
+  UnavailableError,
+  UncertainError,
+} from "./errors.js";
 import { Fallback } from "./fallback.js";
 import { Pipelining } from "./pipelining.js";
 import type { Row } from "./rows.js";
@@ -38,11 +46,11 @@ function mayLackConnections(): boolean {
 }
 
 /**
- * Tells whether a batch is refused only because it names another: by an older server, by a cluster with one, or behind
- * a proxy that drops the session's header.
+ * Tells whether a batch is refused only because it names another: by a cluster that has not heard from one of its
+ * nodes, or behind a proxy that drops the session's header.
  */
 function refusesNaming(error: unknown): boolean {
-  return hasCode(refusalIn(error), "unknown_parameter", "not_upgraded", "bad_parameter");
+  return hasCode(refusalIn(error), "not_upgraded", "bad_parameter");
 }
 
 /** Tells whether a part of a refused batch could be stored. */
@@ -226,7 +234,7 @@ export class Window {
       if (after || this.#failingSince === undefined) this.#policy.measured(performance.now() - leftAt, !after);
     } catch (error) {
       batch.state = "waiting";
-      if (!signal.aborted) this.#noteFailure(batch, after, toError(error));
+      if (!signal.aborted) this.#noteFailure(batch, after, explainOldServer(toError(error)));
     }
     batch.callBack = undefined;
     this.#underWay--;
@@ -247,7 +255,7 @@ export class Window {
 
   #noteFailure(batch: Batch, after: string | undefined, error: Error): void {
     this.#callBackAfter(batch);
-    if (!after) {
+    if (!after || error instanceof OldServerError) {
       batch.state = "failed";
       batch.error = error;
     } else if (refusesNaming(error)) this.#alone.begin();
@@ -322,7 +330,7 @@ export class Window {
     this.#failed.push(batch);
     this.#hasFailed = true;
     this.isUncertain ||= error instanceof UncertainError;
-    if (!this.options.onFailure) this.#callBackAll(error);
+    if (!this.options.onFailure || error instanceof OldServerError) this.#callBackAll(error);
   }
 
   /** Removes the oldest batch. Its session stays for the next, because the server remembers only the last call. */

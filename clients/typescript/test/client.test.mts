@@ -94,8 +94,8 @@ function clockOf(t: TestContext): (ms: number) => void {
 }
 
 const refuse = async (status: number, error: string) => Response.json({ error }, { status });
-/** Servers up to 0.4.0 refuse such a request. */
-const isNew = ({ searchParams }: URL) => searchParams.has("after") || searchParams.has("linger_ms");
+const isOldServer = (code?: string) => (error: Error) =>
+  /needs a server of version 0.8.0 or newer/.test(error.message) && Object(error.cause).code === code;
 
 async function lagOf(group: string): Promise<number> {
   return (await client.request<{ lag: number }>("GET", `/broker/groups/${group}`)).lag;
@@ -228,7 +228,7 @@ test("a stopping worker gives back a job on its way", async () => {
   const fetch = async (url: unknown) => {
     last = String(url);
     stop.abort();
-    return Response.json({ messages: [{ offset: 0, receipt: "r" }] });
+    return Response.json({ messages: [{ offset: 0, id: "j", receipt: "r" }] });
   };
   await new Client(AYDER_SERVER, { fetch }).work("t", "g", () => {}, { signal: stop.signal });
   assert.match(last, /release/);
@@ -479,12 +479,8 @@ async function pollsOf(count: number, stream: (ms: number) => BodyInit | Respons
   return (name: string) => polls.map((poll) => poll.get(name) ?? "-").join(" ");
 }
 
-test("streams grow while they arrive in time, and an older server is polled", async () => {
+test("streams grow while they arrive in time", async () => {
   assert.equal((await pollsOf(6, (ms) => streamOf(ms)))("stream_ms"), "- 100 400 1600 3000 3000");
-  assert.equal(
-    (await pollsOf(4, () => Response.json({ error: "unknown_parameter" }, { status: 400 })))("stream_ms"),
-    "- 100 - -",
-  );
 });
 
 test("a broken stream goes on after its last whole page, however it is cut", async () => {
@@ -876,10 +872,9 @@ test("the limit follows the program's pace and grows in steps, also with commitE
 
 test("each message comes once, however polls go on and pages are cut", async () => {
   const values = [...(await fillPages("series", 0)), ...(await fillPages("series", 1))];
-  for (const server of ["new", "forgetful", "older"]) {
+  for (const server of ["new", "forgetful"]) {
     let continued = 0;
     const { own, warnings } = watched(async (url, send) => {
-      if (server === "older" && isNew(url)) return refuse(400, "unknown_parameter");
       if (!url.pathname.endsWith("/poll")) return send();
       if ((url.searchParams.get("after") ?? "start") !== "start") continued++;
       if (server === "forgetful" && continued++ === 2) return refuse(409, "page_unknown");
@@ -893,7 +888,7 @@ test("each message comes once, however polls go on and pages are cut", async () 
     });
     const records = await take(own.consume("series", `series-${server}`, toEnd), Infinity);
     const got = records.sort((a, b) => a.partition - b.partition).map((r) => r.text);
-    assert.deepEqual([got, warnings, continued > 0], [values, [], server !== "older"]);
+    assert.deepEqual([got, warnings, continued > 0], [values, [], true]);
     assert.ok(records.every((r) => r.value?.buffer.byteLength === 1000));
     assert.equal(await lagOf(`series-${server}`), 0);
   }
@@ -1028,7 +1023,7 @@ test("a worker goes on while any of its calls succeeds", async (t) => {
   const { own, warnings } = watched(async ({ pathname, searchParams }) => {
     const waits = searchParams.has("ack");
     if (pathname.endsWith("/take") && !waits && acks === 0) {
-      return Response.json({ messages: [{ offset: 0, receipt: "r" }] });
+      return Response.json({ messages: [{ offset: 0, id: "j", receipt: "r" }] });
     }
     if (pathname.endsWith("/extend")) {
       setImmediate(extended);
@@ -1046,15 +1041,26 @@ test("a worker goes on while any of its calls succeeds", async (t) => {
   assert.match(warnings.join(), /take keeps failing/);
 });
 
-test("a worker acknowledges with its next take, unless the server is older", async () => {
+test("a worker acknowledges with its next take", async () => {
   const calls: string[] = [];
   const { own } = watched(async ({ pathname, searchParams }) => {
     calls.push(searchParams.has("linger_ms") ? "both" : pathname.slice(pathname.lastIndexOf("/") + 1));
-    if (calls.length === 3) return refuse(400, "unknown_parameter");
-    return calls.length === 7 ? refuse(403, "forbidden") : Response.json({ messages: [{ offset: 0, receipt: "r" }] });
+    if (calls.length === 3) return refuse(403, "forbidden");
+    return Response.json({ messages: [{ offset: 0, id: "j", receipt: "r" }] });
   });
   await assert.rejects(own.work("t", "g", () => {}));
-  assert.deepEqual(calls, ["take", "both", "both", "ack", "take", "ack", "take"]);
+  assert.deepEqual(calls, ["take", "both", "both"]);
+});
+
+test("a worker releases the jobs of an old server", async () => {
+  const calls: string[] = [];
+  const { own } = watched(async ({ pathname }) => {
+    calls.push(pathname.slice(pathname.lastIndexOf("/") + 1));
+    return Response.json({ messages: [{ offset: 0, receipt: "r" }] });
+  });
+  const work = own.work("t", "g", () => calls.push("run"));
+  await assert.rejects(work, isOldServer());
+  assert.deepEqual(calls, ["take", "release"]);
 });
 
 test("a job that may run twice is logged, and one that is finished already is not", async (t) => {
@@ -1066,7 +1072,7 @@ test("a job that may run twice is logged, and one that is finished already is no
   ] as const) {
     const { own, warnings } = watched(async ({ pathname }) =>
       pathname.endsWith("/take")
-        ? Response.json({ messages: [{ offset: 0, receipt: "r" }] })
+        ? Response.json({ messages: [{ offset: 0, id: "j", receipt: "r" }] })
         : refuse(status, status === 409 ? "stale_receipt" : "forbidden"),
     );
     const stop = new AbortController();
@@ -1075,18 +1081,23 @@ test("a job that may run twice is logged, and one that is finished already is no
   }
 });
 
-test("an older server gives shorter batches, and is named where it will not do", async () => {
+test("a member ends at what an old server refuses", async () => {
   await fill("older", "a");
-  const { own } = watched(async (url, send, init) => {
-    if (url.pathname.endsWith("/poll") && init?.method === "POST") return refuse(405, "method_not_allowed");
-    if (isNew(url)) return refuse(400, "unknown_parameter");
-    if (Number(url.searchParams.get("limit")) > 1000) return refuse(400, "bad_parameter");
-    return (await new Response(init?.body).text()).includes('"start"') ? refuse(400, "unknown_field") : send();
-  });
-  assert.deepEqual((await take(own.batches("older", "g", { waitMs: Infinity }), 1)).map(textsOf), ["a"]);
-  for (const newer of [{ autoCommit: false }, { start: "latest" } as const]) {
-    await assert.rejects(take(own.consume("older", "g", { ...newer, ...lasting }), 2), /0.4.0 or newer/);
+  for (const [i, [sign, code]] of [
+    ["/join", "unknown_field"],
+    ["after=start", "unknown_parameter"],
+    ["/poll", "method_not_allowed"],
+    ["stream_ms", "unknown_parameter"],
+    ["linger_ms", "unknown_parameter"],
+    ["/commit", "unknown_field"],
+  ].entries()) {
+    const { own } = watched(async (url, send) => (url.href.includes(`${sign}`) ? refuse(400, `${code}`) : send()));
+    await assert.rejects(take(own.consume("older", `older-${i}`, lasting), 2), isOldServer(code));
   }
+  const { own } = watched(() => refuse(400, "unknown_parameter"));
+  const checked = own.checkOffset("older", { partition: 0, offset: 1n, history: "h" });
+  await assert.rejects(checked, isOldServer("unknown_parameter"));
+  await assert.rejects(own.request("GET", "/broker/topics?limt=1"), { code: "unknown_parameter" });
 });
 
 test("a write is uncertain exactly when it may have left", async () => {

@@ -597,14 +597,32 @@ test("a handler that throws stops the producer, so that no flush passes for a su
   assert.equal(error.failures[0]?.text, "a");
 });
 
-test("an older server, a proxy that drops headers, a rocket topic and a browser get one batch at a time", async (t) => {
-  for (const kind of ["older", "proxy", "rocket", "browser"]) {
+test("a producer stops at an old server, and hands back all that is not stored", async () => {
+  for (const hasHandler of [false, true]) {
+    const texts: string[] = [];
+    const { own } = recording((attempt) => {
+      if (attempt.after) return refuse(400, "unknown_parameter");
+      texts.push(...valuesOf(attempt));
+      return Response.json({ partition: 0, first_offset: 0, sealed: true });
+    });
+    const onFailure = hasHandler ? ({ text }: Failure) => texts.push(text) : undefined;
+    const producer = own.producer("t", { batchBytes: 1, inFlight: 1000, onFailure });
+    await Promise.all([..."abcdefgh"].map((value) => producer.send(value)));
+    const error = await producer.flush().catch((error) => error);
+    assert.ok(error instanceof StoppedError && !(error instanceof UncertainError));
+    assert.match(error.message, /needs a server of version 0.8.0 or newer/);
+    assert.equal([...texts, ...error.failures.map(({ text }) => text)].join(""), "abcdefgh");
+  }
+});
+
+test("a silent node, a proxy that drops headers, a rocket topic and a browser mean one batch at a time", async (t) => {
+  for (const kind of ["cluster", "proxy", "rocket", "browser"]) {
     if (kind === "browser") Object.assign(globalThis, { document: {} });
     t.after(() => Reflect.deleteProperty(globalThis, "document"));
     const values: string[] = [];
     const { own, attempts } = recording((attempt) => {
       if (kind === "rocket" && attempt.key) return refuse(400, "needs_sealed");
-      if (attempt.after) return refuse(400, kind === "proxy" ? "bad_parameter" : "unknown_parameter");
+      if (attempt.after) return kind === "proxy" ? refuse(400, "bad_parameter") : refuse(503, "not_upgraded");
       values.push(...valuesOf(attempt));
       return Response.json({ partition: 0, first_offset: 0, sealed: kind !== "rocket" });
     });

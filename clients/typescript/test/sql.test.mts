@@ -44,7 +44,7 @@ test("errors say where and why", async () => {
   assert.ok(error instanceof SQLError);
   assert.deepEqual([error.code, error.line, error.column], ["unknown_topic", 2, 6]);
   await assert.rejects(client.sql("SELECT id FROM sales", [], { timeLimitMs: 0 }), RangeError);
-  await assert.rejects(client.sql("SELECT old_server FROM sales"), /has no SQL/);
+  await assert.rejects(client.sql("SELECT old_server FROM sales"), /needs a server of version 0.8.0 or newer/);
 });
 
 test("a truncated result is an error unless it is allowed", async () => {
