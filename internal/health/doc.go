@@ -3,8 +3,8 @@
 //
 // A node lists what only it can know, such as its backup and its runners. A Survey asks every member for that list and
 // for its status, and adds what follows from comparing them. A server surveys for its client. The command line runs the
-// same Survey itself, so that it also works with nodes that are too old to make a list. Where it cannot reach the
-// members at their own addresses, it takes a server's survey instead (outside.go).
+// same Survey itself, so that it also works where the nodes do not ask each other. Where it cannot reach the members at
+// their own addresses, it takes a server's survey instead (outside.go).
 //
 // To report something new, add a row to Kinds and to the table in docs/guide/problems.md, and call List.Add where the
 // node collects its problems: server/problems.go, or api/plain/problems.go if it depends on the token. The row's

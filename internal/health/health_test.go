@@ -105,14 +105,14 @@ func TestASurveyOfANodeThatAnswersInPart(t *testing.T) {
 		err  error
 	}{
 		"later":     {list: later},
-		Unchecked:   {err: &Refusal{Status: 404, Err: errors.New("no such route")}},
+		Unchecked:   {err: &Refusal{Status: 404, Err: errors.New("a gateway")}},
 		Unreachable: {err: &Refusal{Status: 503, Err: errors.New("overloaded")}},
 	} {
 		get := func(_ context.Context, at *url.URL, path string, _ url.Values) ([]byte, error) {
 			if path == "/admin/problems" {
 				return []byte(c.list), c.err
 			}
-			return json.Marshal(Status{NodeID: at.Host, Role: "follower"})
+			return json.Marshal(Status{NodeID: at.Host, Role: "follower", ClockMs: time.Now().UnixMilli()})
 		}
 		v := Survey{Get: get, Timeout: time.Minute}
 		v.FromInside(t.Context(), leading(), "http")

@@ -94,8 +94,8 @@ type KindInfo struct {
 	Kind     Kind
 	Severity Severity
 	Scope    Scope
-	// Surveyed says that a Survey finds it in the nodes' status, which every version has. It then ignores what a node
-	// lists of this kind, since that is the same with less knowledge.
+	// Surveyed says that a Survey finds it in the nodes' status. It then ignores what a node lists of this kind,
+	// since that is the same with less knowledge.
 	Surveyed bool
 }
 

@@ -6,10 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
+
+	"ayder/client"
 )
 
 // A client behind published ports, a forwarded port or a load balancer cannot reach the members at their own addresses.
@@ -22,7 +23,7 @@ const NotSurveyed = "the other nodes were not asked, because this one does not f
 type insideView struct {
 	List
 	OK    bool      `json:"ok"`
-	Nodes []Summary `json:"nodes"` // older versions have none
+	Nodes []Summary `json:"nodes"`
 }
 
 // useGiven looks for the members that have not answered among the given servers.
@@ -91,17 +92,15 @@ func (v *Survey) askInside(ctx context.Context) {
 		err = json.Unmarshal(body, view)
 	}
 	switch {
-	case refusal(err).Status == http.StatusNotFound:
-		v.noView = errors.New("this version cannot ask the other nodes")
 	case err != nil:
 		v.noView = fmt.Errorf("asking through another node failed: %w", err)
 	case !view.OK: // Any other JSON would pass for an empty list of problems.
 		v.noView = errors.New("the node that was asked has sent no survey")
 	case slices.ContainsFunc(view.Problems, func(p Problem) bool { return p.Reason == NotSurveyed }):
 		v.noView = errors.New("the nodes do not ask each other (AYDER_HA_FORWARD=0)")
-	case view.Nodes != nil && slices.ContainsFunc(v.Nodes, func(n *Node) bool {
-		return !n.Answered() && view.row(n) == nil
-	}):
+	case view.Nodes == nil:
+		v.noView = fmt.Errorf("%w: the survey lists no nodes", client.ErrOldServer)
+	case slices.ContainsFunc(v.Nodes, func(n *Node) bool { return !n.Answered() && view.row(n) == nil }):
 		v.noView = errors.New("the node that was asked does not know all members")
 	default:
 		v.view = view

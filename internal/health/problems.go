@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"ayder/client"
 )
 
 const (
@@ -119,9 +121,8 @@ func (v *Survey) checkNode(l *List, n *Node) {
 		l.add(Unreachable, n.NodeID, fmt.Sprintf("it does not list its problems: %v", n.Failure),
 			"ask again; if this lasts, see its log")
 	case n.Own == nil:
-		l.add(Unchecked, n.NodeID,
-			"its version cannot report on memory, certificates, routes, the backup, runners or pipelines",
-			"upgrade it; until then, see its metrics and its log")
+		l.add(Unchecked, n.NodeID, "a gateway hides its memory, certificates, routes, backup, runners and pipelines",
+			"let GET /admin/problems pass")
 	default:
 		l.mergeNodeProblems(n.NodeID, n.Own)
 	}
@@ -151,9 +152,9 @@ func (v *Survey) checkVersions(l *List) {
 	var each []string
 	versions := map[string]bool{}
 	for _, n := range v.Nodes {
-		if n.Answered() && (n.Status.Version != "" || n.Own == nil) { // a stalled node may not know its own
+		if n.Answered() && n.Status.Version != "" { // a stalled node may not know its own
 			versions[n.Status.Version] = true
-			each = append(each, n.NodeID+" has "+cmp.Or(n.Status.Version, "an early one"))
+			each = append(each, n.NodeID+" has "+n.Status.Version)
 		}
 	}
 	if len(versions) > 1 {
@@ -242,6 +243,8 @@ func (v *Survey) unreachableProblem(n *Node) Problem {
 		p.Reason, p.Advice = "its TLS address is unknown", "give it an https_port in AYDER_HA_NODES"
 	case errors.Is(n.Failure, ErrNoAddress):
 		p.Reason, p.Advice = "it has never responded", "start it, with its own address in AYDER_HA_NODES"
+	case errors.Is(n.Failure, client.ErrOldServer):
+		p.Reason, p.Advice = n.Failure.Error(), "upgrade it, or use the command line of its own release"
 	case status == http.StatusUnauthorized || status == http.StatusForbidden:
 		p.Reason = fmt.Sprintf("it rejects the token: %v", n.Failure)
 		p.Advice = "give all nodes the same tokens (AYDER_BEARER_TOKENS)"
@@ -262,7 +265,7 @@ func (v *Survey) restartAdvice(n *Node) string {
 	return restartIt
 }
 
-// raftAddr is where a node that has answered wants to be reached. An older version does not say.
+// raftAddr is where a node that has answered wants to be reached. A stalled one may not say.
 func (n *Node) raftAddr() string { return cmp.Or(n.Status.AdvertiseAddr, n.RaftAddr) }
 
 func addCommand(n *Node) string {

@@ -10,12 +10,14 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"ayder/client"
 )
 
 // Status is /metrics_ha of a node.
 type Status struct {
 	NodeID          string   `json:"node_id"`
-	ClusterID       string   `json:"cluster_id"` // empty: it is in none, or too old to say
+	ClusterID       string   `json:"cluster_id"` // empty: it is in none
 	Role            string   `json:"role"`
 	Term            uint64   `json:"term"`
 	Leader          *Leader  `json:"leader"`
@@ -29,7 +31,7 @@ type Status struct {
 	DiskSize        uint64   `json:"disk_size_bytes"`
 	DiskFull        bool     `json:"disk_full"`
 	Damaged         int      `json:"damaged_segments"`
-	ClockMs         int64    `json:"clock_ms"` // 0: an older version, which does not say
+	ClockMs         int64    `json:"clock_ms"`
 	ClockCorrection int64    `json:"clock_correction_ms"`
 }
 
@@ -72,7 +74,7 @@ func (m *Member) inTouch() bool {
 type Report struct {
 	Status   *Status // nil: it has not answered
 	NotReady string  // why it is not ready, in its words
-	Own      *List   // nil: it is too old to make a list, or Failure says why there is none
+	Own      *List   // nil: a gateway hides it, or Failure says why there is none
 }
 
 // Node is a member and what came of asking it.
@@ -282,9 +284,13 @@ func (v *Survey) askStatus(ctx context.Context, n *Node) error {
 
 func (v *Survey) askProblems(ctx context.Context, n *Node) error {
 	body, err := v.Get(ctx, n.At, "/admin/problems", url.Values{"local": {"1"}})
-	if refusal(err).Status == http.StatusNotFound {
+	switch {
+	case errors.Is(err, client.Code("not_found")):
+		n.Report = Report{} // Its status lacks members too.
+		return fmt.Errorf("%w: %w", client.ErrOldServer, err)
+	case refusal(err).Status == http.StatusNotFound:
 		return nil
-	} else if err != nil {
+	case err != nil:
 		return err
 	}
 	return json.Unmarshal(body, &n.Own)
@@ -293,7 +299,7 @@ func (v *Survey) askProblems(ctx context.Context, n *Node) error {
 // ClockSkew returns a lower bound on how far a node's clock is ahead of the leader's corrected clock or, without a
 // leader, of this machine's.
 func (v *Survey) ClockSkew(n *Node) (ahead time.Duration, known bool) {
-	if n.Status == nil || n.Status.ClockMs == 0 || (v.leader != nil && v.leader.Status.ClockMs == 0) {
+	if n.Status == nil {
 		return 0, false
 	}
 	ahead, uncertainty := n.ahead, n.uncertainty

@@ -49,7 +49,7 @@ func TestClientFormats(t *testing.T) {
 	u.shows("consume t --limit 1 -o json", `"headers":{"b":"2","a":"1"}`)
 	u.shows("consume t --limit 1 --format %d", `^19\S+T\S+\.005`)
 	u.shows("consume t -o table", `^PARTITION OFFSET TIME KEY VALUE 3 0 19.* k %k 3 1 .* - "\\x1b\[2J\\u202e"$`)
-	mustBeSameLines(t, u.pipe("", "consume t -o table"), u.pipe("", "consume t"))
+	mustBeSameLines(t, u.pipe("", "consume t -o table --limit 1"), u.pipe("", "consume t --format table --limit 1"))
 	u.pipe(`{"value":"","header_pairs":[["a","MQ=="],["a","Mg=="],["a","/w=="]]}`, "produce repeated --envelope")
 	u.shows("consume repeated --format %h", "^a=1,a=2,a_b64=/w==$")
 	u.refuses("consume t --format %z", 2, "no %z")

@@ -95,10 +95,7 @@ func (n *benchNode) read(ctx context.Context) (log slow.Report) {
 }
 
 func whyNoCauses(err error) string {
-	switch refusal(err).Status {
-	case http.StatusNotFound:
-		return "its version has no slow log"
-	case http.StatusForbidden:
+	if refusal(err).Status == http.StatusForbidden {
 		return "the token may not read /admin/slow"
 	}
 	if errors.Is(err, context.DeadlineExceeded) {

@@ -198,14 +198,14 @@ func benchBriefly(t *testing.T, h handling, args ...string) (string, error) {
 }
 
 func TestBenchEndsWithTheCausesOfTheRun(t *testing.T) {
-	const log = `{"slow_after_us":10000,"now_ms":5,"causes":[{"cause":"gc","count":3},` +
+	const log = `{"node_id":%q,"slow_after_us":10000,"now_ms":5,"causes":[{"cause":"gc","count":3},` +
 		`{"cause":"disk","count":%d,"meaning":"It was slow.","advice":"Buy one."}],"slow":[` +
 		`{"at_ms":6,"total_us":25000,"cause":"disk"},{"at_ms":4,"total_us":99000,"cause":"disk"}]}`
 	slowLog := func(w http.ResponseWriter, node string, after bool) {
 		if node == "n3" {
-			w.WriteHeader(http.StatusNotFound)
+			node = "" // as in an old server's answer
 		}
-		fmt.Fprintf(w, log, map[bool]int{false: 10, true: 17}[after && node == "n1"])
+		fmt.Fprintf(w, log, node, map[bool]int{false: 10, true: 17}[after && node == "n1"])
 	}
 	out, err := benchBriefly(t, benchCluster(slowLog))
 	const want = `
@@ -215,7 +215,7 @@ disk   7         25.000ms
 
 Requests over 10ms on n2 (follower): none.
 
-Slow requests on n3 (follower): unknown, its version has no slow log.
+Slow requests on n3 (follower): unknown, this needs a server of version 0.8.0 or newer: the answer does not name its node.
 
 disk: It was slow. Buy one.
 `
@@ -238,7 +238,8 @@ func TestBenchSaysWhyItHasNoCauses(t *testing.T) {
 		case node == "n2" && after:
 			http.Error(w, "gone", http.StatusBadGateway)
 		default:
-			fmt.Fprintf(w, `{"causes":[{"cause":"gc","count":%d}]}`, map[bool]int{false: 5, true: 1}[after])
+			count := map[bool]int{false: 5, true: 1}[after]
+			fmt.Fprintf(w, `{"node_id":%q,"causes":[{"cause":"gc","count":%d}]}`, node, count)
 		}
 	}))
 	for _, want := range []string{"n1 (leader): unknown, the token may not read", "HTTP 502", "has restarted"} {

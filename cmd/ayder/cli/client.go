@@ -50,6 +50,14 @@ func refusal(err error) responseError {
 	return responseError{}
 }
 
+// explainOldServer wraps a refusal with this code, which the call gets only from an old server.
+func explainOldServer(err error, code string) error {
+	if refusal(err).Code == code {
+		return fmt.Errorf("%w: %w", ayder.ErrOldServer, err)
+	}
+	return err
+}
+
 // client is package client as the flags set it up. A command may change the settings until its first call.
 type client struct {
 	servers  []*url.URL

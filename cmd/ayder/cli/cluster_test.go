@@ -56,6 +56,7 @@ func (n *staged) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case strings.HasPrefix(r.URL.Path, "/admin/"):
 		if answer = n.routes[r.URL.Path]; answer == nil {
 			w.WriteHeader(http.StatusNotFound)
+			answer = map[string]any{"error": "not_found"}
 		}
 	default:
 		if ahead, ok := n.says["ahead"].(time.Duration); ok {
@@ -99,12 +100,10 @@ func stage(t *testing.T) []*staged {
 	return all
 }
 
-// downgrade makes it a node of the first release, which says nothing of itself.
+// downgrade makes it a node that has no routes below /admin/, and does not tell its time.
 func (n *staged) downgrade() {
 	clear(n.routes)
-	for _, name := range []string{"ahead", "advertise_addr", "version", "disk_free_bytes", "cluster_id"} {
-		delete(n.says, name)
-	}
+	delete(n.says, "ahead")
 }
 
 // empty makes it a node that the others refuse, because it has started on an empty directory.
@@ -279,16 +278,7 @@ func TestClusterStatusNamesTheCause(t *testing.T) {
 			unknown["http_addr"] = ""
 			a[1].says["peers"] = []any{a[0].self, a[1].self, unknown}
 		}, ask: 1},
-		"an older leader": {change: func(a []*staged) { a[0].downgrade() }},
-		"an older follower": {
-			func(a []*staged) { a[1].downgrade(); a[1].unready = "catching up" }, []string{"wait-ready"}, 0,
-		},
-		"an older node in no cluster": {func(a []*staged) {
-			a[2].downgrade()
-			a[2].says["leader"] = nil
-			a[2].says["peers"] = []any{}
-			a[2].unready = "no leader is known"
-		}, []string{"ayder cluster add n3 RAFT_ADDR,"}, 2},
+		"an old follower": {func(a []*staged) { a[1].downgrade() }, []string{oldServer, "upgrade it", "found: 1"}, 0},
 		"an address that is out of date": {change: func(a []*staged) {
 			stale := maps.Clone(a[2].self)
 			stale["http_addr"] = a[0].self["http_addr"]
@@ -388,7 +378,8 @@ func TestClusterStatusShowsASilentNode(t *testing.T) {
 
 func TestClusterStatusAsJSON(t *testing.T) {
 	all := stage(t)
-	all[0].downgrade()
+	delete(all[0].says, "version") // as while its file system hangs
+	delete(all[0].says, "disk_free_bytes")
 	all[2].Close()
 	var got struct {
 		OK    bool

@@ -72,10 +72,6 @@ func consume(f *pflag.FlagSet) func(*session, []string) error {
 	filter := filterFlags(f)
 	return func(s *session, args []string) error {
 		s.warnOfFormats(f, *format)
-		if *format == "" && s.tables && !s.OutTerminal { // scripts for 0.2.0 get the values despite -o table
-			*format = "value"
-			s.notice("printing values; a pipe or file gets a table only with --format table")
-		}
 		c := consumer{s: s, progress: s.progress("read", false), follow: *follow, commit: *commit}
 		c.reader.Topic, c.reader.Group = args[0], *group
 		c.reader.CommitEachPage = *eachPage

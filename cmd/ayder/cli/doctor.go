@@ -19,9 +19,6 @@ import (
 	"ayder/internal/units"
 )
 
-// olderSlowEntries is the length of a full slow log in the versions without a history.
-const olderSlowEntries = 512
-
 // nodeDiagnostics is what doctor has learnt of one node besides its problems. What it could not see is null.
 type nodeDiagnostics struct {
 	NodeID string           `json:"node_id"`
@@ -127,25 +124,14 @@ func (s *session) fetchDiagnostics(v *health.Survey, n *health.Node, timeout, si
 		return c.fetch(ctx, getCall(path, query), into)
 	}
 	seen := func(what string, err error) bool {
-		if refusal(err).Status == http.StatusNotFound {
-			e.Unseen = append(e.Unseen, what+": the node's version is too old")
-		} else if err != nil {
+		if err != nil {
 			e.Unseen = append(e.Unseen, what+": "+err.Error())
 		}
 		return err == nil
 	}
 	var history slow.History
 	age := strconv.FormatInt(max(since.Milliseconds(), 1), 10)
-	hostQuery := url.Values{"since": {age}}
-	err := fetch("/admin/history", url.Values{"since": {age}, "totals": {"1"}}, &history)
-	older := refusal(err).Status == http.StatusNotFound
-	if older {
-		hostQuery = nil // which it would refuse
-		var log slow.Report
-		if seen("slow requests", fetch("/admin/slow", nil, &log)) {
-			e.useSlowLog(&log, since)
-		}
-	} else if seen("slow requests", err) {
+	if seen("slow requests", fetch("/admin/history", url.Values{"since": {age}, "totals": {"1"}}, &history)) {
 		e.useHistory(&history)
 		var log slow.Report
 		if len(e.Slow) > 0 && seen("the culprits of slow requests", fetch("/admin/slow", nil, &log)) {
@@ -155,12 +141,8 @@ func (s *session) fetchDiagnostics(v *health.Survey, n *health.Node, timeout, si
 		}
 	}
 	var host struct{ Findings []health.Finding }
-	if seen("the host", fetch("/admin/host", hostQuery, &host)) {
+	if seen("the host", fetch("/admin/host", url.Values{"since": {age}}, &host)) {
 		e.Host = host.Findings
-		if older {
-			e.Unseen = append(e.Unseen, "the host's recent past: this version counts commits, stolen time and "+
-				"its CPU quota since its start or the boot")
-		}
 	}
 	return e
 }
@@ -185,38 +167,6 @@ func (e *nodeDiagnostics) useHistory(h *slow.History) {
 		}
 		e.Slow = append(e.Slow, cause)
 	}
-}
-
-// useSlowLog is for a node without a history. Its log may have lost entries, and does not say when the node started.
-func (e *nodeDiagnostics) useSlowLog(l *slow.Report, since time.Duration) {
-	e.Slow, e.slowAfter = recentCauses(l, since), time.Duration(l.SlowAfterUs)*time.Microsecond
-	e.CoversMs, e.shortBecause = since.Milliseconds(), "or since the node started"
-	if n := len(l.Slow); n >= olderSlowEntries && l.NowMs-l.Slow[n-1].AtMs < e.CoversMs {
-		e.CoversMs = max(l.NowMs-l.Slow[n-1].AtMs, 0)
-		e.shortBecause = fmt.Sprintf("at most, because this version keeps only %d entries", n)
-	}
-}
-
-// recentCauses goes by the server's clock, and puts the commonest cause first.
-func recentCauses(l *slow.Report, since time.Duration) []slowCause {
-	causes := []slowCause{}
-	for _, total := range l.Causes {
-		c := slowCause{CauseTotal: total, LastAgoMs: since.Milliseconds()}
-		c.Count = 0
-		for _, entry := range l.Slow {
-			if ago := max(l.NowMs-entry.AtMs, 0); entry.Cause == c.Cause && ago <= since.Milliseconds() {
-				c.Count, c.LastAgoMs = c.Count+entry.Count, min(c.LastAgoMs, ago)
-				if entry.TotalUs > c.SlowestUs {
-					c.SlowestUs, c.Route = entry.TotalUs, entry.Route
-				}
-			}
-		}
-		if c.Count > 0 {
-			causes = append(causes, c)
-		}
-	}
-	slices.SortStableFunc(causes, func(a, b slowCause) int { return cmp.Compare(b.Count, a.Count) })
-	return causes
 }
 
 func (e *nodeDiagnostics) describe(w *strings.Builder) {

@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"ayder/internal/health"
-	"ayder/internal/slow"
 	"ayder/test/testkit"
 )
+
+// oldServer is in the error for a server that lacks something.
+const oldServer = "needs a server of version 0.8.0 or newer"
 
 func mustShow(t *testing.T, out string, code, wantCode int, parts ...string) {
 	t.Helper()
@@ -76,45 +78,50 @@ func TestStatusAndDoctorShowEveryKind(t *testing.T) {
 
 func TestDoctorExplainsWithoutFailing(t *testing.T) {
 	all := stage(t)
-	all[0].routes["/admin/slow"] = json.RawMessage(`{"slow_after_us":10000,"now_ms":9000000,"causes":[
-		{"cause":"paused","count":99,"meaning":"It did not run.","advice":"Let it."},
-		{"cause":"disk","count":99,"meaning":"A sync was slow."},{"cause":"gc","count":99,"meaning":"Garbage."}],
-		"slow":[{"at_ms":8998000,"route":"GET /a","total_us":20000,"count":2,"cause":"paused"},
-		{"at_ms":8997000,"route":"GET /b","total_us":15000,"count":30,"cause":"disk"},
-		{"at_ms":8000000,"route":"GET /c","total_us":503000,"count":10,"cause":"paused"},
-		{"at_ms":1000000,"route":"GET /d","total_us":900000,"count":5,"cause":"gc"}]}`)
-	all[1].routes["/admin/host"] = map[string]any{"findings": []health.Finding{
+	all[0].routes["/admin/history"] = json.RawMessage(`{"node_id":"n1","now_ms":9000000,"slow_after_us":10000,
+		"causes":[{"cause":"paused","count":12,"max_us":503000,"last_ms":8998000,"meaning":"It did not run."}]}`)
+	all[1].routes["/admin/host"] = map[string]any{"node_id": "n2", "findings": []health.Finding{
 		{Check: "swap", State: health.Hurts, Found: "It swaps.", Advice: "Stop that."},
 	}}
-	all[2].downgrade()
+	all[2].routes["/admin/host"], all[2].says["version"] = struct{}{}, "2.0.0"
 	out, code := run(t, all[0].URL, "doctor", "--timeout", "1m")
-	mustShow(t, out, code, 0, "slower than 10ms in the last 1h, or since the node started\n    disk       30,",
-		"paused     12, the last 2s ago; the slowest took 503ms (GET /c)", "It did not run.", "Let it.",
-		"hurts      It swaps.", "Stop that.", "Could not see the host: the node's version is too old",
-		"note: n3: its version cannot report",
+	mustShow(t, out, code, 0, "paused     12, the last 2s ago; the slowest took 503ms", "It did not run.",
+		"hurts      It swaps.", "Stop that.", "Could not see the host: this "+oldServer+": the answer does not name",
 		"\nno faults found, but see above: what hurts on the host, slow requests, what could not be seen, notes\n")
-	if strings.Contains(out, "Garbage") {
-		t.Errorf("a cause of two hours ago is shown:\n%s", out)
+}
+
+func TestACommandSaysThatItsServerIsOld(t *testing.T) {
+	all := stage(t)
+	for _, n := range all {
+		n.downgrade()
+	}
+	withoutRoutes := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/broker/links" {
+			fmt.Fprint(w, `{"links":[]}`)
+		} else {
+			http.Error(w, `{"error":"not_found"}`, http.StatusNotFound)
+		}
+	})
+	for command, server := range map[string]string{
+		"doctor --timeout 1m": all[0].URL, "cluster status --timeout 1m": all[0].URL,
+		"link list": withoutRoutes, "topic move a b": withoutRoutes,
+	} {
+		out, code := run(t, server, strings.Fields(command)...)
+		mustShow(t, out, code, exitNotFound, oldServer)
 	}
 }
 
 func TestDoctorSaysWhichTimeItCovers(t *testing.T) {
 	all := stage(t)
 	all[0].routes["/admin/history"] = json.RawMessage(`{"now_ms":9000000,"started_ms":8700000,"since_ms":3600000,
-		"covers_ms":300000,"slow_after_us":10000,
+		"node_id":"n1","covers_ms":300000,"slow_after_us":10000,
 		"total":{"from_ms":8700000,"writes":{"count":900,"p50_us":700,"p99_us":1500,"max_us":3000000}},
 		"causes":[{"cause":"disk","count":7,"max_us":3000000,"last_ms":8940000,"advice":"Replace it.",
 		"worst":{"route":"POST /a","total_us":3000000}}]}`)
-	full := slow.Report{SlowAfterUs: 10_000, NowMs: 9e6}
-	for range olderSlowEntries {
-		full.Slow = append(full.Slow, slow.Entry{AtMs: full.NowMs - 240e3})
-	}
-	all[1].routes["/admin/slow"], all[1].routes["/admin/host"] = full, struct{}{}
 	out, code := run(t, all[0].URL, "doctor", "--timeout", "1m")
 	mustShow(t, out, code, 0, "writes     900; half took up to 700µs, 99% up to 1.5ms, and the slowest 3s",
 		"in the last 5m, since the node started\n    disk       7, the last 1m ago; the slowest took 3s (POST /a)",
-		"Replace it.", "in the last 4m, at most, because this version keeps only 512 entries",
-		"Could not see the host's recent past")
+		"Replace it.")
 }
 
 func TestDoctorHasNoReservationsAboutASoundNode(t *testing.T) {

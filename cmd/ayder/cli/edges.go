@@ -30,10 +30,7 @@ func withEdges(links listing) func(*pflag.FlagSet) func(*session, []string) erro
 			}
 			s.quiet = true // the first list has given the notices
 			calling, edgesErr := s.capture(listEdges)
-			if refusal(edgesErr).Status == http.StatusNotFound { // the server is too old to know its edges
-				edgesErr = nil
-			}
-			return cmp.Or(s.printLinksAndEdges(own, calling), err, edgesErr)
+			return cmp.Or(s.printLinksAndEdges(own, calling), err, explainOldServer(edgesErr, "not_found"))
 		}
 	}
 }

@@ -88,7 +88,7 @@ func (m *mover) refresh(e *moveTopic) error {
 	err := e.client.fetch(m.ctx, getCall(e.path("/move"), nil), &now)
 	switch {
 	case refusal(err).Code == "not_found":
-		return fmt.Errorf("the server of %s cannot move topics: it needs Ayder 0.4 or later", e.name)
+		return fmt.Errorf("topic %s: %w", e.name, explainOldServer(err, "not_found"))
 	case err != nil:
 		return err
 	case e.Ranges != nil && now.Source != e.Source:

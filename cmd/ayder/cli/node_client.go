@@ -3,7 +3,10 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/url"
+
+	ayder "ayder/client"
 )
 
 // balancerTries is how often a call is repeated so that a load balancer may choose the right node.
@@ -22,17 +25,22 @@ func (s *session) nodeClient(id string, at *url.URL) *nodeClient {
 	return &nodeClient{id: id, at: at, client: s.client.of(at)}
 }
 
-// fetch discards the answers of other nodes. Older versions do not name themselves, and are believed.
+// fetch discards the answers of other nodes.
 func (c *nodeClient) fetch(ctx context.Context, q call, v any) error {
 	for range balancerTries {
 		body, _, err := c.client.do(ctx, q)
 		if err != nil {
-			return err
+			return explainOldServer(err, "not_found")
 		}
 		var from struct {
 			NodeID string `json:"node_id"`
 		}
-		if decode(body, &from) != nil || from.NodeID == "" || from.NodeID == c.id {
+		switch err := decode(body, &from); {
+		case err != nil:
+			return err
+		case from.NodeID == "":
+			return fmt.Errorf("%w: the answer does not name its node", ayder.ErrOldServer)
+		case from.NodeID == c.id:
 			return decode(body, v)
 		}
 		c.client = c.client.of(c.at) // some balancers choose once for each connection

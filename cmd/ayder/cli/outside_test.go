@@ -26,7 +26,7 @@ func hide(t *testing.T, all []*staged) {
 	}
 }
 
-// surveyOf is a survey as the releases without rows for the nodes make it.
+// surveyOf is a node's survey of all three.
 func surveyOf(problems ...health.Problem) any {
 	l := &health.List{}
 	for _, p := range problems {
@@ -35,7 +35,8 @@ func surveyOf(problems ...health.Problem) any {
 	return struct {
 		OK bool `json:"ok"`
 		*health.List
-	}{true, l}
+		Nodes []health.Summary `json:"nodes"`
+	}{true, l, []health.Summary{{NodeID: "n1", Role: new("leader")}, {NodeID: "n2"}, {NodeID: "n3"}}}
 }
 
 func TestClusterStatusFromOutside(t *testing.T) {
@@ -52,14 +53,17 @@ func TestClusterStatusFromOutside(t *testing.T) {
 		code   int
 		want   []string
 	}{
-		"a survey without rows": {
+		"the survey of an old node": {
+			func(a []*staged) { a[1].survey = map[string]any{"ok": true} }, []int{1}, 1, []string{oldServer},
+		},
+		"a survey": {
 			func(a []*staged) { a[1].survey = surveyOf() },
 			[]int{1},
 			0,
 			[]string{" leader ", "n1, n3 cannot be reached from here, so another node has asked"},
 		},
 		"no survey, through the leader": {
-			func([]*staged) {}, []int{0}, 0, []string{"only contact with the cluster was checked; this version cannot"},
+			func([]*staged) {}, []int{0}, 0, []string{"only contact with the cluster was checked; asking through"},
 		},
 		"no survey, and a node is far behind": {
 			func(a []*staged) { a[2].self["lag"] = health.LagMax + 1 }, []int{0}, 1, []string{"n3: it is 10001 "},

@@ -290,9 +290,7 @@ func (p *producer) lines(files []string) error {
 		return p.resumed(source)
 	}
 	if p.streams {
-		if err := p.stream(source); err != errNoRouting {
-			return err
-		}
+		return p.stream(source)
 	}
 	if p.separator != "" {
 		return p.keyed(source)

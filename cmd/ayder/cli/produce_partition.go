@@ -12,7 +12,7 @@ import (
 
 // choosePartition picks the partition of the n-th batch, unless the user gave one. A partition remembers only its own
 // idempotency keys, so every attempt must reach the same one. The server would not guarantee that after the topic has
-// grown, and the first release never did.
+// grown.
 func (p *producer) choosePartition(n int) (url.Values, error) {
 	where := url.Values{}
 	if p.query.Has("partition") || p.query.Has("key") {

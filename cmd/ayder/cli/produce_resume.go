@@ -106,10 +106,8 @@ func (r *resumer) positions() (inputs map[uint64]*partitionInput, partitions uin
 	if err == nil {
 		err = decode(body, &answer)
 	}
-	if code := refusal(err).Code; code == "not_found" {
-		return nil, 0, fmt.Errorf("--resume needs a server of version 0.3.0 or later: %w", err)
-	} else if err != nil && code != "unknown_topic" {
-		return nil, 0, fmt.Errorf("read the positions of --resume %s: %w", r.prefix, err)
+	if err != nil && refusal(err).Code != "unknown_topic" {
+		return nil, 0, fmt.Errorf("read the positions of --resume %s: %w", r.prefix, explainOldServer(err, "not_found"))
 	}
 	inputs, partitions = map[uint64]*partitionInput{}, r.partitions
 	for _, w := range answer.Writers {

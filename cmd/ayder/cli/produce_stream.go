@@ -35,9 +35,6 @@ func (p *producer) mayStream(f *pflag.FlagSet) bool {
 	return !ownRequests && !p.json && !p.full && !p.s.json && p.s.client.cluster == ""
 }
 
-// errNoRouting says that the server is older than 0.3.0, and has stored nothing. The source has all its lines again.
-var errNoRouting = errors.New("the server cannot split a batch by key")
-
 // stream sends the lines through the library's Producer, which has several batches under way. It has no handler for
 // failures, so no line is stored after one that has failed.
 func (p *producer) stream(source *lineSource) error {
@@ -68,9 +65,6 @@ func (p *producer) stream(source *lineSource) error {
 		case err == nil:
 		case !failed:
 			return p.stoppedAfter(total.lines, err)
-		case code == "unknown_parameter" && total.lines == 0:
-			p.takeBack(stopped, source)
-			return errNoRouting
 		case code == "unknown_partition" && p.hasShrunk():
 			p.takeBack(stopped, source)
 		case tooLarge(err) && !errors.Is(err, errUncertain):
@@ -98,15 +92,13 @@ func (p *producer) sendUntilBacklog(source *lineSource, total *tally) ([][]byte,
 		if more || time.Since(p.counted) < recountEvery {
 			return lines, nil
 		}
-		// A server that does not know route may put a retry in another partition.
+		// With route, a retry finds its first attempt even if the topic has grown.
 		done, err := p.sendPieces(lines, 0, url.Values{"route": {"key"}})
 		for _, line := range lines[:done] {
 			total.add(tally{1, len(line)})
 		}
-		if refusal(err).Code == "unknown_parameter" {
-			return lines[done:], nil
-		} else if err != nil {
-			return nil, err
+		if err != nil {
+			return nil, explainOldServer(err, "unknown_parameter")
 		}
 	}
 	return nil, nil
@@ -136,7 +128,7 @@ func (p *producer) takeBack(stopped *ayder.StoppedError, source *lineSource) {
 	source.unread(lines...)
 }
 
-// sendBare sends a line without an envelope, which servers before 0.3.0 count towards the size of a message.
+// sendBare sends a line without an envelope, which a proxy counts towards its limit on bodies.
 func (p *producer) sendBare(line []byte, t turn) error {
 	where := url.Values{}
 	if t.options.Partition != nil {

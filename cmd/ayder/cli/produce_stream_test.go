@@ -44,25 +44,20 @@ func TestAStreamOfLinesEndsAtTheFirstThatIsRefused(t *testing.T) {
 	}
 }
 
-// Servers before 0.3.0 cannot split a batch by key.
-func TestKeyedLinesReachAServerThatDoesNotRoute(t *testing.T) {
-	for _, flag := range []string{"--key=k", "--key-separator=:"} {
-		var stored atomic.Int32
+func TestLinesAreNotSentAgainToAnOldServer(t *testing.T) {
+	for _, flag := range []string{"--text", "--key=k", "--key-separator=:"} {
+		var requests atomic.Int32
 		server := serve(t, func(w http.ResponseWriter, r *http.Request) {
-			body, _ := io.ReadAll(r.Body)
-			if query := r.URL.Query(); query.Has("route") || query.Get("key") != "k" {
-				http.Error(w, `{"error":"unknown_parameter"}`, http.StatusBadRequest)
-				return
+			if !r.URL.Query().Has("route") {
+				requests.Add(1)
 			}
-			count := max(1, strings.Count(string(body), "\n"))
-			stored.Add(int32(count))
-			fmt.Fprintf(w, `{"count":%d}`, count)
+			http.Error(w, `{"error":"unknown_parameter"}`, http.StatusBadRequest)
 		})
 		var said strings.Builder
 		code := Run(t.Context(), []string{"produce", "t", flag, "--server", server}, noEnv,
-			Streams{In: strings.NewReader("k:1\nk:2\n"), Err: &said})
-		if code != 0 || stored.Load() != 2 {
-			t.Errorf("%s: exit status %d, %d stored: %s", flag, code, stored.Load(), &said)
+			Streams{In: strings.NewReader("k:1\n"), Err: &said})
+		if code != 1 || requests.Load() != 0 || !strings.Contains(said.String(), oldServer) {
+			t.Errorf("%s: exit status %d, %d requests without route: %s", flag, code, requests.Load(), &said)
 		}
 	}
 }

@@ -20,7 +20,7 @@ func TestAWorkerIsNotIdleWhileItsJobRuns(t *testing.T) {
 			acked.Store(new(time.Now()))
 		}
 		if acked.Load() == nil {
-			fmt.Fprint(w, `{"messages":[{"receipt":"r"}]}`)
+			fmt.Fprint(w, `{"messages":[{"id":"j","receipt":"r"}]}`)
 		} else {
 			fmt.Fprint(w, `{}`)
 		}

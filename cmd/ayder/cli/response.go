@@ -66,7 +66,7 @@ func decode(body []byte, v any) error {
 }
 
 // unitWarning is the server's doubt about a number without a unit. Only the flag knows whether the user wrote one: the
-// request has a bare number because older servers read nothing else.
+// request always has a bare number.
 var unitWarning = regexp.MustCompile(`,"warning":"\w+(_ms is in milliseconds|_bytes is only)([^"\\]|\\.)*"`)
 
 // printAnswer makes a call and prints what the server says.

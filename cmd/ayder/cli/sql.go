@@ -111,10 +111,8 @@ func runSQL(f *pflag.FlagSet) func(*session, []string) error {
 			return err
 		}
 		body, err := s.evaluate(q, *timeout)
-		if refusal(err).Code == "not_found" {
-			return fmt.Errorf("the server, or the leader of its cluster, is too old for SQL: %w", err)
-		} else if err != nil {
-			return st.pointAt(err)
+		if err != nil {
+			return st.pointAt(explainOldServer(err, "not_found"))
 		}
 		return s.showResult(body, *partial)
 	}

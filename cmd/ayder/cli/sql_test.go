@@ -85,7 +85,7 @@ func TestAStatementMayBeginWithAComment(t *testing.T) {
 
 func TestAServerWithoutSQLIsNamed(t *testing.T) {
 	_, notices, code := sqlAgainst(t, 404, `{"error":"not_found","message":"There is nothing at this path"}`)
-	if code == 0 || !strings.Contains(notices, "too old for SQL") {
+	if code == 0 || !strings.Contains(notices, oldServer) {
 		t.Errorf("exit status %d, %q", code, notices)
 	}
 }

@@ -24,7 +24,7 @@ func TestTablesInAPipe(t *testing.T) {
 	}{
 		{"link list", map[string]string{"links": noLinks, "edges": edges}, edgesText},
 		{"link list", map[string]string{"links": noLinks, "edges": `{"edges":[]}`}, linksHead},
-		{ // Scripts for 0.3.0 compute with the column of the links.
+		{ // Scripts compute with the column of the links.
 			"link list",
 			map[string]string{"links": links, "edges": edges},
 			linksHead + " up - - - - 1767225600000 - " + edgesText,
