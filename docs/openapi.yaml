@@ -4194,7 +4194,7 @@ components:
       required: [name, topic, direction, state, last_contact_ms]
       properties:
         cluster: {$ref: '#/components/schemas/ItemCluster'}
-        name: {type: string, description: 'of the link; `unnamed`, with its key prefix, for a pull of an old release'}
+        name: {type: string, description: of the link}
         topic: {type: string, description: on this server}
         direction: {enum: [push, pull]}
         state: {enum: [connected, expected, silent], description: '`silent` after five minutes without a call; `expected` in the first five minutes of a leader that has not heard from it'}

@@ -70,15 +70,10 @@ func (r *runner) applySourceCompaction(pg *Page) error {
 
 // warnOfCompaction says so if a compacted topic is copied into one that is not.
 func (r *runner) warnOfCompaction(stored *Opened) {
-	const risk = "keeps replaced values, and retention can delete the only value of a key"
 	warning := ""
-	switch {
-	case r.source.Compaction == nil:
-	case stored.Compacted == nil:
-		warning = fmt.Sprintf("the source is compacted, and %s is too old to say whether %q is. If not, it %s",
-			r.Remote, r.Into, risk)
-	case !*stored.Compacted:
-		warning = fmt.Sprintf("the source is compacted, but %q is not: it %s. Turn its compaction on", r.Into, risk)
+	if r.source.Compaction != nil && !*stored.Compacted {
+		warning = fmt.Sprintf("the source is compacted, but %q is not: it keeps replaced values, and retention can "+
+			"delete the only value of a key. Turn its compaction on", r.Into)
 	}
 	if warning != r.known().warning {
 		r.update(func(p *progress) { p.warning = warning })

@@ -10,6 +10,7 @@ import (
 
 	"ayder/broker"
 	"ayder/broker/problem"
+	"ayder/client"
 	"ayder/engine"
 )
 
@@ -278,6 +279,10 @@ func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warni
 	if err != nil {
 		return "", problem.LinkConflict.With("the source must answer first: %v", err)
 	}
+	if from.TimeMs != nil && l.Pull != "" && pg.Epoch == nil && pg.LastMs == 0 { // It would skip by producers' times.
+		return "", problem.LinkConflict.With("%s: %v: it does not say when messages were stored",
+			l.Remote, client.ErrOldServer)
+	}
 	offsets := make([]uint64, len(pg.Ranges))
 	for i, held := range pg.Ranges {
 		offsets[i] = min(max(*cmp.Or(from.Offset, new(uint64)), held.Earliest), held.Next)
@@ -308,15 +313,7 @@ func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warni
 		b.Skip[at.Partition] = Range{at.From.Next, offsets[at.Partition]}
 	}
 	l.update(func(p *progress) { p.otherSource = false })
-	if err := l.redefine(c, b); err != nil {
-		return "", err
-	}
-	if from.TimeMs != nil && pg.Epoch == nil && l.Pull != "" {
-		warning = l.Remote + " runs an older version, which goes by the times that producers gave: a message that " +
-			"was stored later with an earlier ts_ms may be skipped, and is not counted as lost"
-	}
-	logWarning(c, d.Name, warning)
-	return warning, nil
+	return "", l.redefine(c, b)
 }
 
 // chosenPosition returns the position at an offset that an operator has given, in the history that the page describes.

@@ -30,7 +30,7 @@ type Position struct {
 	Lost uint64 `json:"lost,omitempty"` // messages before Next that were not copied, though they should have been
 
 	// Lineage is a lineage as text, or empty. On the wire and in FORMAT.md it is called a trail. A second writer keeps
-	// it, because 0.3.0 cannot move a position that has more.
+	// it, so the stored form of a position does not have it.
 	Lineage string `json:"trail,omitempty"`
 }
 
@@ -118,7 +118,7 @@ type Page struct {
 	Branch string              `json:"branch,omitempty"` // the first epoch that has a message beyond a fork
 
 	// Only a page that describes the topic has these.
-	Epoch      *broker.LogEpoch `json:"run,omitempty"` // the current one; a source without it takes no lineages
+	Epoch      *broker.LogEpoch `json:"run,omitempty"` // the current one, unless it cannot be logged
 	Compaction *Compaction      `json:"compaction,omitempty"`
 	LastMs     uint64           `json:"last_ms,omitempty"` // for a query with a time: no message was stored later
 

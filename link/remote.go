@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ayder/broker/problem"
+	"ayder/client"
 	"ayder/engine"
 	"ayder/internal/record"
 )
@@ -70,13 +71,12 @@ func (d *remoteEnd) Read(ctx context.Context, q Query, wait time.Duration) (*Pag
 // Open implements end.
 func (d *remoteEnd) Open(ctx context.Context, from Sender) (*Opened, error) {
 	answer, err := d.post(ctx, "link-open", marshal(from), 0, false)
-	if from.Compaction != nil && errors.Is(err, problem.UnknownField) { // the remote runs 0.3.0
-		from.Compaction = nil
-		return d.Open(ctx, from)
-	}
 	o, n := new(Opened), int(from.Partitions)
 	if err == nil && (json.Unmarshal(answer, o) != nil || len(o.Into) != n || len(o.Positions) != n || o.Bytes <= 0) {
 		err = d.notAyderError()
+	}
+	if err == nil && from.Compaction != nil && o.Compacted == nil {
+		err = fmt.Errorf("%s: %w: it does not say whether its topic is compacted", d.remote, client.ErrOldServer)
 	}
 	return o, err
 }
@@ -141,8 +141,7 @@ func (d *remoteEnd) exchange(ctx context.Context, call string, body []byte) ([]b
 	if err != nil {
 		return nil, err
 	}
-	// A pull names itself, so that its remote can list it among its edges. A push is named by its Sender. This is a
-	// header, because release 0.3.0 refuses a query with a field that it does not know.
+	// A pull names itself, so that its remote can list it among its edges. A push is named by its Sender.
 	if d.puller != "" {
 		request.Header.Set("Ayder-Link", d.puller)
 	}
@@ -171,7 +170,10 @@ func (d *remoteEnd) exchange(ctx context.Context, call string, body []byte) ([]b
 	case status == http.StatusRequestEntityTooLarge:
 		r.Code = problem.TooLarge.Code
 	case status == http.StatusNotFound && !r.Is(problem.UnknownTopic) && !r.Is(problem.UnknownPartition):
-		r.Message = "it serves no links: check its URL, and that it runs Ayder 0.3 or later"
+		r.Message = "it serves no links: check its URL"
+	}
+	if r.Code == "not_found" || r.Is(problem.UnknownField) {
+		return nil, fmt.Errorf("%w: %w", client.ErrOldServer, r)
 	}
 	return nil, r
 }

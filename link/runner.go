@@ -109,12 +109,6 @@ func (r *runner) session(ctx context.Context) error {
 }
 
 func (r *runner) query(at []Position, bytes int) Query {
-	if r.source.Epoch == nil { // 0.3.0 refuses a field that it does not know
-		at = slices.Clone(at)
-		for i := range at {
-			at[i].Lineage = ""
-		}
-	}
 	return Query{r.Source, at, r.first, bytes, r.KeyPrefix, nil}
 }
 

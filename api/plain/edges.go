@@ -22,13 +22,11 @@ func (r *Request) recordPush(from link.Sender) {
 	}
 }
 
-// recordPull knows a link without a name by its positions, and by wait_ms, which it sends even as 0. A probe or a
-// topic's move does not.
-func (r *Request) recordPull(q link.Query) {
-	unnamed := len(q.Positions) > 0 && r.Query["wait_ms"] != ""
+// recordPull leaves out probes and a topic's move, which have no name.
+func (r *Request) recordPull(link.Query) {
 	mayStore := r.As(auth.EveryGroup).CanAccess(r.Path["topic"]) // a view grant changes nothing
-	if r.Server.Edges != nil && mayStore && (r.Puller != "" || unnamed) {
-		r.Server.Edges.NotePullContact(r.Call, r.Path["topic"], r.Puller, q.KeyPrefix)
+	if r.Server.Edges != nil && mayStore && r.Puller != "" {
+		r.Server.Edges.NoteContact(r.Call, r.Path["topic"], edges.Pull, r.Puller)
 	}
 }
 

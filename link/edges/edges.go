@@ -9,7 +9,6 @@ package edges
 import (
 	"context"
 	"errors"
-	"strings"
 	"sync"
 	"time"
 
@@ -65,7 +64,6 @@ type entry struct {
 	stored      contact
 	partition   uint32 // that has its writer
 	contacted   bool   // under this leader
-	replaced    bool   // it has got a name, and is to be forgotten
 }
 
 // term is what one leader knows.
@@ -121,30 +119,6 @@ func (tb *Table) withTerm(b *broker.Broker, f func(t *term, now time.Duration)) 
 
 // NoteContact is for every call of a link, whatever its outcome. The caller has checked that c may access the topic.
 func (tb *Table) NoteContact(c *broker.Call, topic, direction, name string) {
-	tb.noteContact(c, topic, direction, name, "")
-}
-
-// NotePullContact is NoteContact for a pull. One of release 0.3.0 has no name, so its filter names it meanwhile.
-func (tb *Table) NotePullContact(c *broker.Call, topic, name, keyPrefix string) {
-	unnamed := "unnamed"
-	if keyPrefix != "" {
-		unnamed += "." + strings.Map(toNameRune, keyPrefix[:min(len(keyPrefix), engine.NameBytesMax/2)])
-	}
-	if name == "" {
-		tb.noteContact(c, topic, Pull, unnamed, "")
-	} else {
-		tb.noteContact(c, topic, Pull, name, unnamed)
-	}
-}
-
-func toNameRune(r rune) rune {
-	if engine.ValidName("a" + string(r)) {
-		return r
-	}
-	return '_'
-}
-
-func (tb *Table) noteContact(c *broker.Call, topic, direction, name, formerly string) {
 	b, in := c.Broker(), c.Engine.Topic([]byte(topic))
 	if in == nil || in.Mode() == engine.Rocket || !engine.ValidName(name) {
 		return
@@ -162,9 +136,6 @@ func (tb *Table) noteContact(c *broker.Call, topic, direction, name, formerly st
 		if e == nil {
 			e = &entry{partition: broker.PartitionOfKey([]byte(name), in.Partitions())}
 			t.entries[k] = e
-			if old := t.entries[key{k.topic, direction, formerly}]; old != nil && t.loaded {
-				old.replaced = true
-			}
 		}
 		if e.stored.ms == 0 || e.stored.silent {
 			tb.changed.Ring()
@@ -172,7 +143,6 @@ func (tb *Table) noteContact(c *broker.Call, topic, direction, name, formerly st
 		e.lastMs = b.WallMs()
 		e.contactedAt = now
 		e.contacted = true
-		e.replaced = false
 	})
 }
 
@@ -183,10 +153,8 @@ func (tb *Table) List(c *broker.Call) (all []Edge, full bool) {
 	tb.withTerm(c.Broker(), func(t *term, now time.Duration) {
 		full = t.refused && now-t.refusedAt < silentAfter
 		for k, e := range t.entries {
-			if !e.replaced {
-				all = append(all, Edge{k.name, "", k.direction, t.state(e, now), e.lastMs})
-				topics = append(topics, k.topic)
-			}
+			all = append(all, Edge{k.name, "", k.direction, t.state(e, now), e.lastMs})
+			topics = append(topics, k.topic)
 		}
 	})
 	shown := all[:0]

@@ -103,8 +103,6 @@ func (tb *Table) store(c *broker.Call, stale time.Duration) error {
 		switch {
 		case p == nil:
 			delete(t.entries, k)
-		case e.replaced:
-			changes[p] = append(changes[p], change{key: k})
 		case is.silent != e.stored.silent || apart > uint64(stale.Milliseconds()):
 			changes[p] = append(changes[p], change{k, is})
 		}

@@ -3,7 +3,6 @@ package integration
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -144,27 +143,6 @@ func TestEdgesOutlastAFailover(t *testing.T) {
 	if got := s.awaitEdges("dead push silent")[0].LastContactMs; got != last {
 		t.Errorf("its last contact was at %d, and is now said to be at %d", last, got)
 	}
-}
-
-func TestAPullWithoutANameIsKnownByItsFilter(t *testing.T) {
-	t.Parallel()
-	s := startLinkSite(t, 1)
-	const path, query = "/broker/topics/from/link-read?wait_ms=0", `{"positions":[{}],"key_prefix":"plant-7/"}`
-	s.createTopic("from", 1)
-	s.must("POST", path, "{}")
-	s.must("POST", "/broker/topics/from/link-read", `{"positions":[{}]}`)
-	s.must("POST", path, query)
-	s.awaitEdges("unnamed.plant-7_ pull connected")
-	awaitStoredEdges(t, s.machines[0], "", 1)
-	upgraded, err := http.NewRequest("POST", "http://"+s.machines[0].Addr+path, strings.NewReader(query))
-	testkit.Must(t, err)
-	upgraded.Header.Set("Ayder-Link", "orders")
-	upgraded.Header.Set("Authorization", "Bearer dev")
-	upgraded.Close = true
-	answer, err := new(http.Transport).RoundTrip(upgraded)
-	testkit.Must(t, err)
-	testkit.Must(t, answer.Body.Close())
-	s.awaitEdges("orders pull connected")
 }
 
 // sweptClock is a server's, but its background work runs when a test says so.

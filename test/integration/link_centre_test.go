@@ -51,3 +51,34 @@ func TestALinkWaitsWhileItsCentresDiskIsFull(t *testing.T) {
 	r.centre.awaitWords("to", "a b")
 	r.await("running 0 0")
 }
+
+const oldServer = "needs a server of version 0.8.0 or newer"
+
+func TestALinkWaitsUntilItsOldCentreIsUpgraded(t *testing.T) {
+	bothWays(t, func(t *testing.T, r *linkRig) {
+		r.source.must("POST", "/broker/topics/from/compaction", `{"compact":true}`)
+		r.define("")
+		r.copied("", "a")
+		r.define(`,"paused":true`)
+		r.await("paused")
+		r.line.old.Store(true)
+		r.define("")
+		r.awaitReason(oldServer)
+		r.send("b")
+		r.line.old.Store(false)
+		r.copied("a b", "c")
+		r.await("running 0 0")
+	})
+}
+
+// Such a source goes by the times that producers gave, and the link would skip messages without counting them.
+func TestAPullFromAnOldCentreIsNotResumedFromATime(t *testing.T) {
+	r := startLink(t, pullLink)
+	r.send("a")
+	r.line.old.Store(true)
+	r.define(`,"paused":true`)
+	got := r.edge.ask("POST", linkPath+"/resume", `{"from_ts_ms":1}`)
+	if got.Status != 409 || !strings.Contains(string(got.Body), oldServer) || r.edge.status().State != "paused" {
+		t.Error(got.String())
+	}
+}

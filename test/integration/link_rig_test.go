@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -106,12 +107,15 @@ func (s *linkSite) wipe() {
 // badLine is the network between an edge and the nodes of its centre.
 type badLine struct {
 	down, portal    atomic.Bool
+	old             atomic.Bool  // the centre knows no compaction, trails or times of storing
 	limited         atomic.Bool  // every other request gets 429
 	rate            atomic.Int64 // bytes a second; 0: any
 	requests, bytes atomic.Int64
 	transport       http.Transport
 	writing         sync.RWMutex // is read-locked while a write is on its way
 }
+
+var laterFields = regexp.MustCompile(`"(compaction|trail|run|last_ms)":`)
 
 // awaitWrites returns once no earlier write can arrive any more.
 func (l *badLine) awaitWrites() {
@@ -154,6 +158,9 @@ func (l *badLine) serve(w http.ResponseWriter, r *http.Request, addr string) {
 	case l.portal.Load():
 		fmt.Fprint(w, `{"ok":true}`)
 		return
+	case l.old.Load() && !strings.HasSuffix(r.URL.Path, "-write") && laterFields.Match(body):
+		http.Error(w, `{"error":"unknown_field"}`, http.StatusBadRequest)
+		return
 	case l.limited.Load() && l.requests.Load()%2 == 0:
 		w.Header().Set("Retry-After", "1")
 		w.WriteHeader(http.StatusTooManyRequests)
@@ -165,6 +172,10 @@ func (l *badLine) serve(w http.ResponseWriter, r *http.Request, addr string) {
 		panic(http.ErrAbortHandler)
 	}
 	maps.Copy(w.Header(), a.Header)
+	if l.old.Load() { // The link ignores what it does not know.
+		answer = laterFields.ReplaceAll(answer, []byte(`"former_$1":`))
+		w.Header().Del("Content-Length")
+	}
 	w.WriteHeader(a.StatusCode)
 	_, _ = w.Write(answer)
 }
