@@ -97,14 +97,14 @@ func TestOverviewShowsLatencyAndItsMainCause(t *testing.T) {
 	p.mustBeClean()
 }
 
-func TestANodeWithoutAHistory(t *testing.T) {
+func TestAHistoryThatFailsLeavesTheRestOfItsView(t *testing.T) {
 	p, s := newTab(t), server(t)
 	p.open(s.Addr, "dev", "#/kv")
 	p.run(`const real = fetch; window.fetch = (url, o) => real(url.replace("/admin/history", "/admin/none"), o)`)
 	for _, v := range [][2]string{{"#/", "single (this node)"}, {"#/latency", "recv_parse"}} {
 		p.view(v[0])
 		p.sees(v[1])
-		p.sees("version keeps no history")
+		p.sees("The history is unknown")
 		p.until(`!document.querySelector("main .notice").checkVisibility()`)
 	}
 	p.mustBeClean()

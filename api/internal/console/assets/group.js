@@ -47,7 +47,7 @@ export async function showGroup({ main, signal, say }, name) {
     const course = noteLag(group);
     reads = [...reads.filter(([at]) => at > Date.now() - paceMs), [Date.now(), sum(group.partitions, position)]];
     tiles.lag.set(count(group.lag), `${group.lag === 1 ? 'message' : 'messages'} behind${group.truncated ? ', in its first partitions' : ''}`);
-    tiles.lost.set(count(group.lost ?? 0), group.at_risk ? `${plural(group.at_risk, 'unread message')} will soon be deleted` : 'deleted before it read them');
+    tiles.lost.set(count(group.lost), group.at_risk ? `${plural(group.at_risk, 'unread message')} will soon be deleted` : 'deleted before it read them');
     tiles.members.set(count(group.members.length), group.state === 'empty' ? 'nobody has joined' : group.state);
     tiles.pace.set(...pace(reads, group.lag));
     chart.draw([{ name: 'Lag', points: course }], `Lag went from ${count(course[0][1])} to ${count(group.lag)} messages.`);
@@ -83,7 +83,7 @@ function partitionTable() {
     { name: 'End', num: true, text: (p) => count(p.next_offset) },
     { name: 'Lag', num: true, node: lag },
     { name: 'Member', text: (p) => p.member ?? 'nobody' },
-    { name: 'Lost', num: true, text: (p) => count(p.lost ?? 0) },
+    { name: 'Lost', num: true, text: (p) => count(p.lost) },
   ], (p) => `${p.topic} ${p.partition}`, 'Nothing is committed, and no partition has a reader.');
 }
 

@@ -25,10 +25,10 @@ export class HistoryPanel {
     this.facts = new Facts();
     this.figure = h('div', { class: 'figure' });
     this.cause = h('div', { class: 'main-cause' });
-    this.filters = h('div', { class: 'filters' }, field('Times of', this.kind), field('Covering', this.period));
+    const filters = h('div', { class: 'filters' }, field('Times of', this.kind), field('Covering', this.period));
     this.times = h('div', { hidden: true }, this.facts.node, this.figure);
     this.aside = h('div', { hidden: true }, this.cause, more);
-    this.node = h('section', { class: 'panel history' }, h('div', {}, h('h2', {}, title), this.summary, this.filters, this.times), this.aside);
+    this.node = h('section', { class: 'panel history' }, h('div', {}, h('h2', {}, title), this.summary, filters, this.times), this.aside);
     let width;
     const resized = new ResizeObserver(() => width !== this.figure.clientWidth && requestAnimationFrame(() => {
       width = this.figure.clientWidth;
@@ -46,8 +46,7 @@ export class HistoryPanel {
     try {
       history = await get('/admin/history', { query: { since, step }, signal: this.signal });
     } catch (e) { // Earlier figures must not stay, because they would pass for the present.
-      text(this.summary, e.status === 404 ? 'This node’s version keeps no history.' : `The history is unknown. ${e.message}`);
-      this.filters.hidden = e.status === 404;
+      text(this.summary, `The history is unknown. ${e.message}`);
     }
     if (since !== Number(this.period.value)) return;
     this.history = history;
@@ -61,7 +60,6 @@ export class HistoryPanel {
     const kind = this.kind.value, name = this.kind.selectedOptions[0].text.toLowerCase(), all = total[kind];
     const when = `in the last ${duration(covers, 2)}${covers < since && total.from_ms === started ? ', since it started' : ''}`;
     text(this.summary, all.count ? `This node’s ${name} ${when}, in steps of ${duration(step)}.` : `This node has had no ${name} ${when}.`);
-    this.filters.hidden = false;
     this.times.hidden = !all.count;
     this.facts.update({ Median: `≤ ${micros(all.p50_us)}`, '99%': `≤ ${micros(all.p99_us)}`, Slowest: micros(all.max_us), Count: count(all.count) });
     this.explain();

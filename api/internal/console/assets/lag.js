@@ -31,7 +31,7 @@ export const columns = {
   state: { name: 'State', node: () => stateBadge(groupStates) },
   members: { name: 'Members', num: true, text: (g) => count(g.members) },
   lag: { name: 'Lag', num: true, text: (g) => count(g.lag) },
-  lost: { name: 'Lost', num: true, text: (g) => count(g.lost ?? 0) },
+  lost: { name: 'Lost', num: true, text: (g) => count(g.lost) },
   lagAndCourse: { name: 'Lag', num: true, node: lagAndCourse },
 };
 

@@ -17,7 +17,7 @@ export async function show(context) {
 // trouble is what has gone wrong with a pipeline, in sentences.
 function trouble(p) {
   const first = p.first_skipped ?? p.left_first_skipped ?? p.right_first_skipped;
-  const lost = p.lost + (p.lost_pending ?? 0);
+  const lost = p.lost + p.lost_pending;
   return [
     p.reason && p.state !== 'paused' && `It ${p.state === 'failed' ? 'has failed' : 'waits'}: ${p.reason}.`,
     p.skipped > 0 && `It skipped ${plural(p.skipped, 'message')}${first ? `, first offset ${first.offset} of partition ${first.partition}${first.topic ? ` of ${first.topic}` : ''}: ${first.reason}` : ''}.`,
@@ -93,7 +93,7 @@ async function showPipeline({ main, signal, say }, name) {
     facts.update({
       Read: countOrUnknown(p.scanned), Skipped: countOrUnknown(p.skipped), Late: countOrUnknown(p.late),
       'Dead letters': p.spec.dead_letter_topic ?? 'none', Watermark: p.watermark_ms == null ? 'none' : dateTime(p.watermark_ms),
-      Memory: bytes(p.memory_bytes ?? 0), 'Uncompressed state': bytes(p.state_bytes),
+      Memory: bytes(p.memory_bytes), 'Uncompressed state': bytes(p.state_bytes),
     });
     text(definition, p.spec.sql ? statementOf(p.spec) : layOut(p.spec.query ?? p.spec.join));
     text(warnings, (p.warnings ?? []).map((w) => `Warning: ${w}`).join('\n'));
