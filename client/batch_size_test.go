@@ -60,7 +60,7 @@ func TestAGrownBatchSurvivesALostResponseBehindAProxy(t *testing.T) {
 	}{
 		"another server":             {servers: "a,b", before: usual, after: usual},
 		"it does not compress":       {servers: "a", before: usual, after: noise},
-		"a leader without rows":            {servers: "a", before: small, after: small, older: true},
+		"a leader without rows":      {servers: "a", before: small, after: small, older: true},
 		"large bodies get no answer": {servers: "a", before: usual, after: usual, drops: true},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -16,10 +16,10 @@ type committer struct {
 	// send makes q, which has only its query and its wait, a commit of offsets.
 	send func(ctx context.Context, q Request, offsets []partitionOffset) error
 
-	stopRun  func() // nil unless it commits in the background
-	due      atomic.Bool
-	dueAt    chan time.Time        // has room for the one time that is sent while due is set
-	failure  atomic.Pointer[error] // of the latest automatic commit; none follows in the background
+	stopRun func() // nil unless it commits in the background
+	due     atomic.Bool
+	dueAt   chan time.Time        // has room for the one time that is sent while due is set
+	failure atomic.Pointer[error] // of the latest automatic commit; none follows in the background
 }
 
 func newCommitter(p *progress, r *resets, wake signal) *committer {

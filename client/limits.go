@@ -44,7 +44,7 @@ const (
 	batchBytesDefault  = 512 << 10
 	batchMessagesMax   = 100_000 // the server's limit for a batch that is routed by key
 	pageMessages       = 1000
-	binaryPageMessages = 16384    
+	binaryPageMessages = 16384
 	pageBytesFirst     = 32 << 10 // before the speed of the line is known
 	pageBytesMin       = 8 << 10
 	pageBytesMax       = 4 << 20 // With less, requests and garbage collections are most of the work.

@@ -30,9 +30,9 @@ type member struct {
 
 	generation atomic.Uint64         // A poll with it hands over what it has revoked. The committer reads it too.
 	failure    atomic.Pointer[error] // from Fail, or errStopped once the loop is over
-	hasOffset  map[string]bool // the topics, or the pattern, in which the group is known to have an offset
-	lost       error           // why it has to join again, if the caller's commit has shown that
-	forgotten  bool            // messages were yielded that the caller's next commit can no longer cover
+	hasOffset  map[string]bool       // the topics, or the pattern, in which the group is known to have an offset
+	lost       error                 // why it has to join again, if the caller's commit has shown that
+	forgotten  bool                  // messages were yielded that the caller's next commit can no longer cover
 
 	open     []Record // the batch that is filling
 	dueAt    time.Time

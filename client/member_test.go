@@ -23,8 +23,7 @@ import (
 // backlog is a server with one partition of messages of 1 KB, and a group of one member.
 type backlog struct {
 	count, bytesPerSecond int
-	first                 int  // the size of the first message, if it is larger
-
+	first                 int // the size of the first message, if it is larger
 
 	mu        sync.Mutex
 	heardAt   time.Time

@@ -119,7 +119,7 @@ type worker struct {
 	lastTake  chan struct{} // closed when it has ended, so that it cannot get the jobs that are released
 
 	ackTakes  sync.RWMutex // read-locked by the takes that acknowledge a job, for the same reason
-	acksAlone bool  // the program's DoJSON expects a request for each verdict
+	acksAlone bool         // the program's DoJSON expects a request for each verdict
 }
 
 // dispatch starts jobs until the worker stops, or has been idle for too long. It takes only those that can start at

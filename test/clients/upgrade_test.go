@@ -19,11 +19,11 @@ import (
 	"ayder/test/testkit/proc"
 )
 
-// The scenario runs while the last release without sessions is upgraded node by node, and through a failover after
-// that. Some responses to writes are lost all the time. While a node is replaced all are, so each program has a call
-// that is stored before that step, and retried after it.
+// The scenario runs while the last release is upgraded node by node, and through a failover after that. Some responses
+// to writes are lost all the time. While a node is replaced all are, so each program has a call that is stored before
+// that step, and retried after it.
 func TestOldReleaseIsUpgradedUnderTheScenario(t *testing.T) {
-	older, newer := proc.V04.Binary(t), proc.Binary(t)
+	older, newer := proc.V08.Binary(t), proc.Binary(t)
 	begin(t)
 	c := cluster.Run(t, 3, proc.Options{Bin: older, Args: []string{cluster.IgnorePriorities}})
 	var losses lostResponses

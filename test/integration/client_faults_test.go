@@ -24,7 +24,7 @@ import (
 
 // The client when things go wrong: lost responses, interrupts, a lost leader. Every line must come out exactly once.
 
-// onAnyServer are the tests that also run against the releases, because clients are upgraded before their servers.
+// onAnyServer are the tests that also run against the last release, because clients are upgraded before their servers.
 var onAnyServer = []struct {
 	name, flags string
 	run         func(t *testing.T, addr string)
@@ -54,19 +54,14 @@ func TestClientWithThisServer(t *testing.T) {
 	})
 }
 
-// The releases are processes, but the client, which is what is tested, runs in this one.
-func TestClientWithOldReleases(t *testing.T) {
+// The release is a process, but the client, which is what is tested, runs in this one.
+func TestClientWithOldRelease(t *testing.T) {
 	if testing.Short() {
-		t.Skip("builds the releases")
+		t.Skip("builds the release")
 	}
-	t.Parallel()
-	for _, r := range proc.Releases {
-		t.Run(r.Version, func(t *testing.T) {
-			runOnServers(t, func(t *testing.T, args []string) string {
-				return proc.Run(t, proc.Options{Bin: r.Binary(t), Args: args}).Addr
-			})
-		})
-	}
+	runOnServers(t, func(t *testing.T, args []string) string {
+		return proc.Run(t, proc.Options{Bin: proc.V08.Binary(t), Args: args}).Addr
+	})
 }
 
 // losingAnswers is a way to a server on which the first answer to each request breaks off.
