@@ -36,7 +36,7 @@ var groupList = listing{view: view{"groups", "group state members partitions lag
 func groupDescribe(*pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, args []string) error {
 		return s.show("/broker/groups/"+segment(args[0]),
-			view{"", "group state patterns generation lag lost at_risk"},
+			view{"", "group state generation lag lost at_risk patterns"},
 			view{"partitions", "topic partition committed_offset next_offset lag lost at_risk member"},
 			view{"members", "member session_ms topics pattern"})
 	}

@@ -19,6 +19,7 @@ type listing struct {
 	kind  string // if not empty, only the items of this kind are shown
 	whole bool   // a single cluster sends it in one response
 	table bool   // scripts get the table too, so new columns go last
+	later string // columns that follow that of --all-clusters, which would otherwise move
 }
 
 type missedCluster struct {
@@ -39,13 +40,15 @@ func (l listing) build(f *pflag.FlagSet) func(*session, []string) error {
 		if l.key != "" {
 			query.Set("limit", strconv.Itoa(listLimit))
 		}
-		switch {
-		case *everywhere && s.cluster != "":
-			return usagef("--all-clusters and --cluster are mutually exclusive")
-		case *everywhere:
+		if *everywhere {
+			if s.cluster != "" {
+				return usagef("--all-clusters and --cluster are mutually exclusive")
+			}
 			query.Set("clusters", "all")
 			l.columns += " cluster"
-		case l.whole:
+		}
+		l.columns += " " + l.later
+		if l.whole && !*everywhere {
 			return s.show("/broker/"+l.list, l.view)
 		}
 		body, missed, err := l.allPages(s, query)

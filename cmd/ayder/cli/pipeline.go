@@ -116,15 +116,16 @@ func pipelineDescribe(*pflag.FlagSet) func(*session, []string) error {
 		}
 		views := []view{
 			{"", "name state lag rows scanned skipped late lost reason"},
-			{"", "revision watermark_ms memory_bytes state_bytes"},
 			{"positions", "side topic partition offset end"},
-			{"ignored", "topic reason"},
-			{"tables", "topic rows memory_bytes keyless skipped"},
 		}
-		if p.Spec.SQL == "" || !s.tables {
-			return s.showAnswer(body, append(views, view{"", "spec"})...)
+		if p.Spec.SQL == "" {
+			views = append(views, view{"", "spec"})
 		}
-		if err := s.showAnswer(body, views...); err != nil {
+		views = append(views,
+			view{"", "revision watermark_ms memory_bytes state_bytes"},
+			view{"ignored", "topic reason"},
+			view{"tables", "topic rows memory_bytes keyless skipped"})
+		if err := s.showAnswer(body, views...); err != nil || p.Spec.SQL == "" || !s.tables {
 			return err
 		}
 		return s.printStatement(&p.Spec)

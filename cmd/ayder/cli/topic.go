@@ -70,8 +70,8 @@ type topic struct {
 }
 
 var topicList = listing{
-	view: view{"topics", "topic partitions mode ttl_ms max_bytes messages bytes evicted_bytes?"},
-	key:  "topic", whole: true, table: true,
+	view: view{"topics", "topic partitions mode ttl_ms max_bytes messages bytes"}, later: "evicted_bytes?",
+	key: "topic", whole: true, table: true,
 }.build
 
 func retainFlag(f *pflag.FlagSet) *string {
