@@ -27,7 +27,7 @@ func (r *Request) patternGroups(all []*engine.Membership) []string {
 func (r *Request) addUnstoredPatterns(l *health.List, all []*engine.Membership) {
 	for _, name := range r.patternGroups(all) {
 		l.Add(health.Problem{
-			Kind: health.GroupFull, Subject: name,
+			Kind: health.Unchecked, Subject: name,
 			Reason: fmt.Sprintf("the server has no room to store the pattern of the group %s, so it counts no losses "+
 				"in topics where that group has not committed yet", name),
 			Advice: "delete groups with patterns that nobody needs, and restart a member",
@@ -54,12 +54,14 @@ const refusalListedFor = 5 * time.Minute
 // addFullPools tells only a token without a prefix, since the figures are of all tenants.
 func (r *Request) addFullPools(l *health.List) {
 	if !r.HasPrefix() {
-		r.addFullPool(l, r.Server.StreamMemory, "streams of patterns", "some were refused or ended")
-		r.addFullPool(l, r.Server.SeriesMemory, "series of polls", "some members use plain polls, which cost more")
+		r.addFullPool(l, health.StreamMemory, r.Server.StreamMemory, "streams of patterns",
+			"some were refused or ended")
+		r.addFullPool(l, health.SeriesMemory, r.Server.SeriesMemory, "series of polls",
+			"some members use plain polls, which cost more")
 	}
 }
 
-func (r *Request) addFullPool(l *health.List, pool *budget.Pool, users, effect string) {
+func (r *Request) addFullPool(l *health.List, kind health.Kind, pool *budget.Pool, users, effect string) {
 	s := pool.Stats()
 	if s.RefusedAt.IsZero() || time.Since(s.RefusedAt) > refusalListedFor {
 		return
@@ -70,7 +72,7 @@ func (r *Request) addFullPool(l *health.List, pool *budget.Pool, users, effect s
 		reason += fmt.Sprintf(", %d by the token %s", bytes>>10, token)
 	}
 	l.Add(health.Problem{
-		Kind: health.StreamMemory, Subject: users, Reason: reason,
+		Kind: kind, Subject: users, Reason: reason,
 		Advice: "read fewer partitions with that token, give each service its own token, or raise --memory-limit",
 	})
 }

@@ -86,6 +86,16 @@ func TestThousandsOfProblemsHideNoOther(t *testing.T) {
 	}
 }
 
+func TestNoticesAreNoFaultsHoweverMany(t *testing.T) {
+	l := &List{}
+	for range ListedMax + 1 {
+		l.Add(Problem{Kind: GroupAtRisk})
+	}
+	if l.Omitted() != 1 || l.Wrong() != 0 {
+		t.Errorf("%d are omitted, and %d wrong", l.Omitted(), l.Wrong())
+	}
+}
+
 func TestNodesOnlyLeavesOutUnlistedAndUnknownProblemsToo(t *testing.T) {
 	l := &List{Problems: []Problem{{Kind: "later", Severity: Warning}}, Counts: map[Kind]int{"later": 1}}
 	for range ListedMax + 1 {

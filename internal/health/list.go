@@ -97,12 +97,20 @@ func (l *List) Omitted() int {
 	return max(total-len(l.Problems), 0)
 }
 
-// Wrong is how many problems there are, without notices.
-func (l *List) Wrong() int {
-	n := l.Omitted()
+// Wrong is how many problems there are, listed or not, without notices.
+func (l *List) Wrong() (n int) {
+	listed, isNotice := map[Kind]int{}, map[Kind]bool{}
 	for _, p := range l.Problems {
-		if p.Severity != Notice {
+		listed[p.Kind]++
+		if p.Severity == Notice {
+			isNotice[p.Kind] = true
+		} else {
 			n++
+		}
+	}
+	for kind, count := range l.Counts {
+		if !isNotice[kind] {
+			n += max(count-listed[kind], 0)
 		}
 	}
 	return n

@@ -1,10 +1,12 @@
 package integration
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"ayder/client"
@@ -59,6 +61,36 @@ func TestOneTokensStreamsLeaveRoomForOthers(t *testing.T) {
 	bob.put("bob.2", `"still"`)
 	theirs("still")
 	ann.do("GET /broker/consume?pattern=ann.*", "limit_reached", "8192 partitions", "matches 10 and 9100")
+}
+
+func TestAMemberWithPlainPollsIsNoFault(t *testing.T) {
+	p, _ := startPatternTest(t, "--memory-limit=128MiB")
+	for n := range 3 {
+		p.do(fmt.Sprintf(`POST /broker/topics {"name":"t.%d","partitions":1000}`, n), "!error")
+	}
+	var joined struct{ Generation int }
+	testkit.Must(t, json.Unmarshal([]byte(p.do(`POST /broker/groups/g/join {"member":"m","pattern":"t.*"}`)), &joined))
+	p.do(fmt.Sprint("GET /broker/groups/g/poll?member=m&after=start&generation=", joined.Generation), `!"page"`)
+	p.do("GET /admin/problems", `"kind":"series_memory","severity":"notice"`, "!stream_memory")
+}
+
+func TestGroupsWhosePatternsAreNotStoredAreNoFault(t *testing.T) {
+	testkit.Slow(t)
+	p, _ := startPatternTest(t)
+	const storedMax, joiners = 10_000, 50
+	const join = `POST /broker/groups/g%d/join {"member":"m","pattern":"t.*","session_ms":300000}`
+	var joining sync.WaitGroup
+	for first := range joiners {
+		joining.Go(func() {
+			for n := first; n < storedMax; n += joiners {
+				p.do(fmt.Sprintf(join, n))
+			}
+		})
+	}
+	joining.Wait()
+	p.do(`POST /broker/groups/g0/leave {"member":"m"}`) // Its pattern stays.
+	p.do(fmt.Sprintf(join, storedMax))
+	p.do("GET /admin/problems", `"kind":"unchecked","severity":"notice"`, "no room to store", "!group_full")
 }
 
 func TestPatternCanExcludeADeadLetterTopic(t *testing.T) {

@@ -37,6 +37,12 @@ func TestOverviewShowsEveryKindOfProblem(t *testing.T) {
 	p.view("#/topics")
 	p.view("#/")
 	p.sees("1 notice")
+	p.run(`window.changes = { omitted: 29, counts: { slow: 1, edge: 30 }, problems: [
+		{ kind: "slow", severity: "warning", reason: "why", advice: "mend" },
+		{ kind: "edge", severity: "notice", reason: "why", advice: "mend" }] }`)
+	p.view("#/topics")
+	p.view("#/")
+	p.sees("1 problem")
 	p.run(`window.broken = true`)
 	p.view("#/cluster")
 	p.sees("Problems are unknown")

@@ -30,8 +30,9 @@ export function problemsPanel(signal) {
   }
   poll(signal, new Notice(), async () => {
     try {
-      const { healthy, problems, omitted: others } = await get('/admin/problems', { signal });
-      const wrong = problems.filter((p) => p.severity !== 'notice').length + others;
+      const { healthy, problems, counts, omitted: others } = await get('/admin/problems', { signal });
+      const noticeKinds = new Set(problems.filter((p) => p.severity === 'notice').map((p) => p.kind));
+      const wrong = [...noticeKinds].reduce((n, kind) => n - counts[kind], problems.length + others);
       if (!healthy) update(colours[problems[0].severity], plural(wrong, 'problem'), problems, others);
       else if (problems.length) update('plain', plural(problems.length + others, 'notice'), problems, others);
       else update('good', 'Nothing is wrong');
