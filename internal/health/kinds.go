@@ -130,6 +130,7 @@ var Kinds = []KindInfo{
 	{Runner, Warning, ScopeOther, false},
 	{Pipeline, Warning, ScopeOther, false},
 	{PipelineLoss, Warning, ScopeOther, false},
+	{PipelineMemory, Warning, ScopeOther, false},
 	{PipelineRights, Warning, ScopeOther, false},
 	{RepeatedCommit, Warning, ScopeOther, false},
 	{TierNoStore, Warning, ScopeOther, false},
@@ -148,8 +149,7 @@ var Kinds = []KindInfo{
 	{GroupLoss, Warning, ScopeOther, false},
 	// The user has expected these messages, and they are kept.
 	{PipelineDeadLetters, Notice, ScopeOther, false},
-	{PipelineMemory, Notice, ScopeOther, false}, // one that has to wait is a Pipeline
-	{SeriesMemory, Notice, ScopeOther, false},   // plain polls bring the same messages
+	{SeriesMemory, Notice, ScopeOther, false}, // plain polls bring the same messages
 	// Anybody who reaches the port can cause this one.
 	{WritesRefused, Notice, ScopeOther, false},
 	{GroupAtRisk, Notice, ScopeOther, false},  // every new group that begins at the oldest message is, for a moment
@@ -163,10 +163,10 @@ var Kinds = []KindInfo{
 	{Unchecked, Notice, ScopeOther, false},
 }
 
-// MetricSeverity is the kind's label in the metric, which leaves out Notice. Two notices were released as warnings, and
-// keep their series for the alerts that use them.
+// MetricSeverity is the kind's label in the metric, which leaves out Notice. HandOver was released as a warning, and
+// keeps its series for the alerts that use it.
 func (k KindInfo) MetricSeverity() Severity {
-	if k.Kind == HandOver || k.Kind == PipelineMemory {
+	if k.Kind == HandOver {
 		return Warning
 	}
 	return k.Severity

@@ -160,7 +160,6 @@ func TestAPipelineIsAProblemBeforeAndWhileItLacksMemory(t *testing.T) {
 	c.expectText(200, "GET /admin/problems", `"healthy":true`)
 	fill(35)
 	c.awaitText("GET /admin/problems", "the pipeline t.p may soon have to wait", "its tenant's share")
-	c.expectText(200, "GET /admin/problems", `"healthy":true`)
 	fill(30)
 	c.awaitText("GET /admin/problems", "the pipeline t.p is held up", "raise --memory-limit")
 	c.awaitText("GET /metrics", `ayder_pipeline_waiting{pipeline="t.p"} 1`)
