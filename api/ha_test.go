@@ -163,6 +163,7 @@ func TestMetricsHAAsJSON(t *testing.T) {
 			"leader":       map[string]any{"node_id": "n2", "http_addr": leaderAddr, "https_addr": "n2.example:443"},
 			"commit_index": 90.0, "applied_index": 80.0, "last_index": 0.0, "lag": 20.0, "caught_up": true,
 			"age_ms": 0.0, "lost_index": 0.0, "write_concern": 2.0, "peers": m["peers"],
+			"cluster_version": raftlog.OldestVersion.String(),
 		}
 		if !reflect.DeepEqual(m, want) {
 			t.Errorf("%s: %v", accept, m)

@@ -5616,6 +5616,7 @@ components:
         match_index: {type: integer, format: int64}
         lag: {type: integer, format: int64, description: entries}
         progress_known: {type: boolean, description: '`match_index` and `lag` are valid: the leader knows them for all nodes, a follower only for itself'}
+        too_old: {type: string, description: 'present if this node refuses that one for its release; it names the release to install'}
         last_contact_ms: {type: [integer, 'null'], format: int64, description: 'null: never'}
     ClusterStatus:
       type: object

@@ -58,6 +58,7 @@ type MemberStatus struct {
 	Lag         uint64    // entries behind the leader's last
 	LastContact time.Time // when it last answered; zero: never, or this node
 	Connected   bool
+	TooOld      string        // why this node refuses its release, if it does
 	ClockAhead  time.Duration // of this node's clock, when it last answered
 }
 
@@ -123,7 +124,7 @@ func (n *Node) addMembers(s *Status) {
 	}
 	for _, m := range n.members.all() {
 		x := MemberStatus{Peer: n.peers.peer(string(m.ID)), Voter: m.Suffrage == raft.Voter}
-		x.RaftAddr = string(m.Address)
+		x.RaftAddr, x.TooOld = string(m.Address), n.transport.TooOld(m.ID)
 		if x.ID == n.o.NodeID {
 			x.Match, x.Connected = s.DurableIndex, true
 		} else if p, ok := seen[x.ID]; ok {

@@ -94,6 +94,7 @@ type node struct {
 	Lag           uint64 `json:"lag"`
 	ProgressKnown bool   `json:"progress_known"`  // only the leader hears how far the others are
 	LastContactMs *int64 `json:"last_contact_ms"` // nil: never
+	TooOld        string `json:"too_old,omitempty"`
 }
 
 func nodesOf(st *broker.Status) []node {
@@ -102,7 +103,7 @@ func nodesOf(st *broker.Status) []node {
 		n := node{
 			NodeID: m.ID, RaftAddr: m.RaftAddr, HTTPAddr: m.HTTPAddr, HTTPSAddr: m.HTTPSAddr, Priority: m.Priority,
 			Voter: m.Voter, Self: m.ID == st.NodeID, Leader: m.ID == st.Leader, Connected: m.Connected,
-			MatchIndex: m.Match, Lag: m.Lag, ProgressKnown: st.Role == raftlog.RoleLeader,
+			MatchIndex: m.Match, Lag: m.Lag, ProgressKnown: st.Role == raftlog.RoleLeader, TooOld: m.TooOld,
 		}
 		if n.Self {
 			n.Lag = max(m.Lag, st.Lag())

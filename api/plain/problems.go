@@ -258,6 +258,7 @@ func (s *Server) status(self Self) *health.Status {
 		status.Peers = append(status.Peers, health.Member{
 			NodeID: n.NodeID, RaftAddr: n.RaftAddr, HTTPAddr: n.HTTPAddr, HTTPSAddr: n.HTTPSAddr, Voter: n.Voter,
 			Connected: n.Connected, Lag: n.Lag, LastContactMs: n.LastContactMs, ClockAhead: st.Members[i].ClockAhead,
+			TooOld: n.TooOld,
 		})
 	}
 	return status

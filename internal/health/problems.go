@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	freeSpace = "free some space, reduce retention (ayder topic retention), " +
+	refusedRelease = "its release is too old for the cluster"
+	freeSpace      = "free some space, reduce retention (ayder topic retention), " +
 		"or keep less of a tiered topic on disk (ayder topic tier --local)"
 	makeSpace  = freeSpace + "; the node then resumes automatically"
 	awaitVotes = "an election should finish within seconds; if not, " +
@@ -46,6 +47,8 @@ func (v *Survey) Problems() *List {
 
 func (v *Survey) checkMember(l *List, n *Node) {
 	switch {
+	case n.TooOld != "":
+		l.add(NotReady, n.NodeID, refusedRelease, n.TooOld)
 	case !n.Answered() && v.outside():
 		v.checkHidden(l, n)
 	case n.Status == nil:
@@ -75,6 +78,10 @@ func LocalProblems(self Report) *List {
 		return l.sorted()
 	}
 	for _, m := range s.Peers {
+		if m.TooOld != "" {
+			l.add(NotReady, m.NodeID, refusedRelease, m.TooOld)
+			continue
+		}
 		if !m.inTouch() {
 			l.add(Unreachable, m.NodeID, "it does not answer the leader",
 				"restart it, or check that "+m.RaftAddr+" is reachable from the leader")

@@ -61,6 +61,7 @@ type Member struct {
 	Connected     bool   `json:"connected"`
 	Lag           uint64 `json:"lag"`
 	LastContactMs *int64 `json:"last_contact_ms"` // nil: never
+	TooOld        string `json:"too_old"`         // why it is refused
 
 	ClockAhead time.Duration `json:"-"` // of the leader's clock; only the leader's own process knows it
 }

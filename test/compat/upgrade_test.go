@@ -154,6 +154,7 @@ func TestANodeOfTooOldReleaseIsRefused(t *testing.T) {
 	c.Start(c.Nodes...)
 	want := c.ProduceCounted("t", 0, 3, 10)
 	c.WaitLog(c.Leader(), advice)
+	clitest.AwaitStatus(t, c.Leader().Addr(), 1, advice)
 
 	member := fmt.Sprintf(`{"node_id":%q,"advertise_addr":%q}`, old.ID, old.RaftAddr())
 	c.MustDo("POST", "/ha/membership/remove", member)

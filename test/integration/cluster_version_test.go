@@ -45,6 +45,7 @@ func (c testCluster) awaitRefusal(n *cluster.Node) {
 
 func (c testCluster) mustGetNothing(n *cluster.Node) {
 	c.t.Helper()
+	c.await(c.Leader(), "/admin/problems?local=1", 200, "too old for the cluster", "install Ayder test on it first")
 	c.await(c.Leader(), "/metrics_ha", 200, fmt.Sprintf("ramforge_ha_peer_match_index{node=%q} 0\n", n.ID))
 }
 

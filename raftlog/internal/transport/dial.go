@@ -30,7 +30,8 @@ type outbound struct {
 // dial opens a connection and the conversation. id is who should be there, "" for anybody.
 func (t *Transport) dial(
 	ctx context.Context, id raft.ServerID, addr raft.ServerAddress, deadline time.Time,
-) (*outbound, error) {
+) (_ *outbound, err error) {
+	defer func() { t.noteVersion(id, err) }()
 	limited, cancel := context.WithDeadline(ctx, earlier(deadline, time.Now().Add(helloTimeoutMax)))
 	defer cancel()
 	defer context.AfterFunc(t.ctx, cancel)()

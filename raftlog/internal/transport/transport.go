@@ -44,6 +44,8 @@ type Transport struct {
 	leaderCommit atomic.Uint64 // the highest commit index that a leader has told
 	commitKnown  atomic.Bool   // since this start a heartbeat has told it
 
+	tooOld sync.Map // by raft.ServerID; see TooOld
+
 	mu           sync.Mutex // never held while anything waits
 	closed       bool
 	running      sync.WaitGroup // started under mu while not closed
