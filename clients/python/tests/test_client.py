@@ -481,7 +481,7 @@ class ClientTest(unittest.TestCase):
         records, chunks = self.client.consume("sliced", "sliced", session=300, until_end=True), []
         while chunk := "".join(r.text for r in islice(records, 3)):
             chunks.append(chunk)
-        self.assertEqual((chunks, self.requests("/sliced/join")), (["abc", "cde", "ef"], 1))
+        self.assertEqual((chunks, self.requests("sliced/join")), (["abc", "cde", "ef"], 1))
         self.assertEqual((self.committed("sliced"), self.members("sliced")), (6, []))
 
     def test_a_loop_that_was_taken_over_finishes_nothing(self) -> None:
