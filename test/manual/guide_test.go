@@ -111,6 +111,9 @@ var foreign = []string{
 	"until_end", "has_journal", "stored_at", "tier_cache", "/sys/block/DISK/queue/write_cache",
 }
 
+// removed are names of the last release that Upgrading tells its readers to give up.
+var removed = []string{"--atomic-commit-is-last", "ayder decompress"}
+
 // TestPagesNameWhatThereIs: the flags, variables, calls, members, error codes, metrics, files and targets that
 // sentences of the guide and the reference name do exist.
 func TestPagesNameWhatThereIs(t *testing.T) {
@@ -128,7 +131,8 @@ func TestPagesNameWhatThereIs(t *testing.T) {
 	for _, page := range guidePages(t) {
 		m := readPage(page, read(t, page))
 		for _, code := range m.inline {
-			if !slices.Contains(foreign, code) && !n.has(t, code) {
+			isRemoved := page == "docs/guide/upgrading.md" && slices.Contains(removed, code)
+			if !isRemoved && !slices.Contains(foreign, code) && !n.has(t, code) {
 				t.Errorf("%s names `%s`, which there is not", page, code)
 			}
 		}
