@@ -23,7 +23,7 @@ func original(t *testing.T, fsys aof.FS, path string) []byte {
 	testkit.Must(t, err)
 	s, from := format.NewSegment(h, path, 0), io.ReaderAt(in)
 	if s.Cold() {
-		from = cold.Strict(in, s.Size)
+		from = cold.NewPlain(in, s.Size)
 	}
 	b, err := io.ReadAll(io.NewSectionReader(from, aof.BlockBytes, s.Size-aof.BlockBytes))
 	testkit.Must(t, err)

@@ -147,7 +147,6 @@ func issueTicket(l *loop, x *exchange) (reply, error) {
 		warning = fmt.Sprintf(`,"warning":"the ticket expires with the token or JWT that has made it, at %s; `+
 			`make it with a token that lasts longer"`, time.UnixMilli(int64(endMs)).UTC().Format(time.RFC3339))
 	}
-	// The URL is returned as it is signed, so that nodes of 0.2.0 accept it too.
 	path, query = canonicalPath(wanted.req.Path), canonicalQuery(wanted.req.Query)
 	mark := ""
 	if q.EndStreams {

@@ -35,8 +35,6 @@ func rulesOf(configs engine.Configs) rules {
 	return r
 }
 
-func (r rules) limitTimes() bool { return min(r.beforeMs, r.afterMs) < math.MaxInt64 }
-
 // check is for a batch that has passed its own Check.
 func (r rules) check(b *recordbatch.Batch, nowMs int64) error {
 	switch {

@@ -253,7 +253,7 @@ type From struct {
 
 // Resume has a link try again at once. If it has diverged, from is needed. If it is blocked, from skips messages.
 // If it is paused and has copied nothing, from is where it begins. It dismisses the link's lasting warnings.
-func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warning string, err error) {
+func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) error {
 	l := s.linkOf(c.Engine, d)
 	b := l.body
 	known := l.known()
@@ -265,22 +265,22 @@ func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warni
 		"blocked, or is paused and has copied nothing", d.Name)
 	switch {
 	case from.Offset != nil && from.TimeMs != nil:
-		return "", problem.BadJSON.With("give offset or from_ts_ms, not both")
+		return problem.BadJSON.With("give offset or from_ts_ms, not both")
 	case known.otherSource: // unless the former one is back
 	case !given && l.Diverged != nil:
-		return "", problem.LinkConflict.With("%s", l.divergence())
+		return problem.LinkConflict.With("%s", l.divergence())
 	case !given:
-		return "", l.redefine(c, b)
+		return l.redefine(c, b)
 	case l.Diverged == nil && known.blocked == nil && !l.Paused:
-		return "", errRunning
+		return errRunning
 	}
 	source, destination := l.ends(c)
 	pg, err := source.Read(s.lifetime, Query{TimeMs: cmp.Or(from.TimeMs, new(uint64))}, 0) // see Page.LastMs
 	if err != nil {
-		return "", problem.LinkConflict.With("the source must answer first: %v", err)
+		return problem.LinkConflict.With("the source must answer first: %v", err)
 	}
 	if from.TimeMs != nil && l.Pull != "" && pg.Epoch == nil && pg.LastMs == 0 { // It would skip by producers' times.
-		return "", problem.LinkConflict.With("%s: %v: it does not say when messages were stored",
+		return problem.LinkConflict.With("%s: %v: it does not say when messages were stored",
 			l.Remote, client.ErrOldServer)
 	}
 	offsets := make([]uint64, len(pg.Ranges))
@@ -289,7 +289,7 @@ func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warni
 	}
 	switch at := known.blocked; {
 	case !given && l.isFromOtherSite(pg):
-		return "", problem.LinkConflict.With("%v", errOtherSource)
+		return problem.LinkConflict.With("%v", errOtherSource)
 	case !given:
 	case l.isFromOtherSite(pg) || l.Diverged != nil:
 		b = l.withWarnings(l.resumedAt(pg, offsets), warnWentBack)
@@ -297,15 +297,15 @@ func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warni
 		b = l.startedAt(pg, offsets)
 		stored, err := destination.Open(s.lifetime, Sender{d.Name, b.History, uint32(len(offsets)), pg.Compaction})
 		if err != nil {
-			return "", problem.LinkConflict.With("the destination must answer first: %v", err)
+			return problem.LinkConflict.With("the destination must answer first: %v", err)
 		}
 		if stored.hasProgress() {
-			return "", errRunning
+			return errRunning
 		}
 	case at == nil || pg.Source != l.Source || int(at.Partition) >= len(offsets):
-		return "", errRunning
+		return errRunning
 	case offsets[at.Partition] <= at.Offset:
-		return "", problem.LinkConflict.With("link %q is blocked at offset %d, and can only skip forward, not to %d",
+		return problem.LinkConflict.With("link %q is blocked at offset %d, and can only skip forward, not to %d",
 			d.Name, at.Offset, offsets[at.Partition])
 	default:
 		b.Skip = map[uint32]Range{}
@@ -313,7 +313,7 @@ func (s *Service) Resume(c *broker.Call, d *engine.Definition, from From) (warni
 		b.Skip[at.Partition] = Range{at.From.Next, offsets[at.Partition]}
 	}
 	l.update(func(p *progress) { p.otherSource = false })
-	return "", l.redefine(c, b)
+	return l.redefine(c, b)
 }
 
 // chosenPosition returns the position at an offset that an operator has given, in the history that the page describes.

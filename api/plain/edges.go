@@ -23,7 +23,7 @@ func (r *Request) recordPush(from link.Sender) {
 }
 
 // recordPull leaves out probes and a topic's move, which have no name.
-func (r *Request) recordPull(link.Query) {
+func (r *Request) recordPull() {
 	mayStore := r.As(auth.EveryGroup).CanAccess(r.Path["topic"]) // a view grant changes nothing
 	if r.Server.Edges != nil && mayStore && r.Puller != "" {
 		r.Server.Edges.NoteContact(r.Call, r.Path["topic"], edges.Pull, r.Puller)

@@ -88,11 +88,10 @@ func ResumeLink(r *Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	warning, err := r.Server.Links.Resume(r.Call, d, from)
-	if err != nil {
+	if err := r.Server.Links.Resume(r.Call, d, from); err != nil {
 		return nil, err
 	}
-	return r.showLink(warning)
+	return r.showLink("")
 }
 
 // DeleteLink removes a link. Its messages stay.
@@ -111,7 +110,7 @@ func ReadForLink(r *Request) (any, error) {
 	if err := wire.DecodeJSON(r.Body, &q); err != nil {
 		return nil, err
 	}
-	r.recordPull(q)
+	r.recordPull()
 	wait := time.Duration(r.number("wait_ms", 0)) * time.Millisecond
 	pg, err := r.linkEnd().ReadAsMoved(context.Background(), q, wait)
 	if err != nil {

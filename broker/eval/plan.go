@@ -179,13 +179,6 @@ func (p *Plan) Keyless() bool {
 	return p.query != nil && len(p.query.Aggregate.Measures) > 0 && len(p.query.Aggregate.GroupBy) == 0
 }
 
-func (p *Plan) request() []byte {
-	if p.Query != nil {
-		return p.Query
-	}
-	return p.Join
-}
-
 // CanContinue refuses a plan that cannot go on from the positions of old.
 func (p *Plan) CanContinue(old *Plan) error {
 	const stays = "%s cannot be changed; create another pipeline, or delete this one first"

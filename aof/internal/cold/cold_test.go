@@ -127,7 +127,7 @@ func TestRoundTrip(t *testing.T) {
 		"many stripes": newSample(t, 20, 3, noise(300<<10)),
 	} {
 		size := int64(len(x.plain))
-		got, err := io.ReadAll(io.NewSectionReader(Strict(memFile{b: x.cold}, size), 0, size))
+		got, err := io.ReadAll(io.NewSectionReader(strictly(memFile{b: x.cold}, size), 0, size))
 		if err != nil || !bytes.Equal(got, x.plain) || x.unreadable(t) > 0 {
 			t.Error(name, err)
 		}
@@ -208,7 +208,7 @@ func FuzzFile(f *testing.F) {
 		copy(file[TableFrom:], table)
 
 		got := make([]byte, len(x.plain))
-		_, err := Strict(memFile{b: file}, int64(len(got))).ReadAt(got, 0)
+		_, err := strictly(memFile{b: file}, int64(len(got))).ReadAt(got, 0)
 		if err == nil && len(edits) == 0 && !bytes.Equal(got, x.plain) {
 			t.Error("other bytes have passed as the original")
 		}
@@ -222,4 +222,11 @@ func FuzzFile(f *testing.F) {
 			t.Error(err)
 		}
 	})
+}
+
+// strictly is NewPlain as a writer checks its file: damage is an error.
+func strictly(f memFile, size int64) *Plain {
+	p := NewPlain(f, size)
+	p.strict = true
+	return p
 }

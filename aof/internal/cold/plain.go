@@ -39,13 +39,6 @@ func Paced(f disk.File, size int64, pause func() error) *Plain {
 	return p
 }
 
-// Strict is NewPlain for a reader that verifies nothing itself: damage is an error.
-func Strict(f disk.File, size int64) *Plain {
-	p := NewPlain(f, size)
-	p.strict = true
-	return p
-}
-
 // Remains is NewPlain, except that a frame which lacks sections is a valid, shorter one.
 func Remains(f disk.File, size int64) *Plain {
 	p := NewPlain(f, size)

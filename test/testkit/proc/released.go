@@ -16,7 +16,7 @@ import (
 type Release struct {
 	Version, Commit string
 
-	source, libraries, binary made
+	source, binary made
 }
 
 // made is a file or directory that is made once.
@@ -64,8 +64,8 @@ func (r *Release) Source(tb testing.TB) string {
 	return r.source.get(tb, func() (string, error) { return r.extract(r.Version) })
 }
 
-// extract puts some paths of the release, or all, into a directory of that name in Scratch.
-func (r *Release) extract(name string, paths ...string) (string, error) {
+// extract puts the release into a directory of that name in Scratch.
+func (r *Release) extract(name string) (string, error) {
 	root, err := ModuleRoot()
 	if err != nil {
 		return "", err
@@ -76,7 +76,7 @@ func (r *Release) extract(name string, paths ...string) (string, error) {
 	}
 	source := filepath.Join(dir, name)
 	archive := []string{"git", "-C", root, "archive", "--prefix", name + "/", "-o", source + ".tar", r.Commit}
-	if err := command(append(archive, paths...)...); err != nil {
+	if err := command(archive...); err != nil {
 		return "", err
 	}
 	return source, command("tar", "-C", dir, "-xf", source+".tar")
