@@ -59,6 +59,19 @@ func TestAMistypedParameterIsNotBlamedOnTheServer(t *testing.T) {
 	})
 }
 
+func TestAMistypedParameterBesideAHistoryIsNotBlamedOnTheServer(t *testing.T) {
+	refusesOnlyTheMistake := func(*http.Request) (*http.Response, error) {
+		return respond(400, `{"error":"unknown_parameter","message":"unknown query parameter \"limt\""}`)
+	}
+	simulate(t, "a", Options{}, refusesOnlyTheMistake, func(t *testing.T, c *Client) {
+		mistyped := PageReader{Query: func(query url.Values) { query.Set("limt", "1") }}
+		mistyped.From, mistyped.History = Position{Offset: 1}, "h"
+		if err := lastError(c.ReadPages(t.Context(), mistyped)); errors.Is(err, ErrOldServer) {
+			t.Error(err)
+		}
+	})
+}
+
 func TestAReaderEndsAtWhatAnOldServerLacks(t *testing.T) {
 	withoutStreams := &ticking{old: true}
 	simulate(t, "a", Options{}, withoutStreams.serve, func(t *testing.T, c *Client) {

@@ -173,7 +173,7 @@ func (r *partitionRead) handleRefusal(ctx context.Context, err error) error {
 		r.resets.report(OffsetReset{r.Topic, r.From.Partition, ResetDeleted, 0, earliestIn(refusal)})
 		r.goOnAt(earliestIn(refusal))
 	case refusal.Status == http.StatusRequestedRangeNotSatisfiable && !r.atLeader.Swap(true):
-	case r.Query != nil && !r.begun && r.History == "": // The program's own parameters may be refused.
+	case r.Query != nil && !r.begun: // The program's own parameters may be refused.
 		return err
 	default:
 		return explainOldServer(err)

@@ -61,7 +61,7 @@ func (c *consumer) readPattern(from string) error {
 			return nil
 		})
 		if err = cmp.Or(err, failure); err != nil || !c.follow || !backoff.Sleep(c.s.ctx, followPause) {
-			return cmp.Or(c.s.ctx.Err(), ignoreLimit(err))
+			return cmp.Or(c.s.ctx.Err(), explainOldServer(ignoreLimit(err), "not_found"))
 		}
 	}
 }
