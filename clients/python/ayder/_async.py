@@ -1,6 +1,6 @@
 """The client for asyncio."""
 
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 from ._calls import Calls, named_like
@@ -64,8 +64,9 @@ class AsyncConsumer(BaseConsumer, AsyncIterator[T]):
     def __aiter__(self) -> AsyncGenerator[T, None]:
         return self._iterators.new()
 
-    def __anext__(self) -> Coroutine[Any, Any, T]:
-        return self._iterators.for_next().__anext__()
+    async def __anext__(self) -> T:
+        # The generator's own awaitable would end it for good if it were cancelled before its first step.
+        return await anext(self._iterators.for_next())
 
 
 class AsyncProducer(Sender):

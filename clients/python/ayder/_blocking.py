@@ -68,8 +68,8 @@ class Consumer(BaseConsumer, Iterator[T]):
     after ten loops that got no further, or if the last is still open. Only `consume` without `auto_commit`, or a
     consumer without `auto_done`, allows a loop inside another, which goes on after the outer loop's record.
 
-    The member stays in its group until the consumer is closed or dropped, raises an error in a loop, or has reached
-    its end with everything committed.
+    The member stays in its group until the consumer is closed or dropped, a request for records fails, or it has
+    reached its end with everything committed.
     """
 
     def __init__(self, consuming: Consuming) -> None:

@@ -24,6 +24,7 @@ from ._values import Record
 G = TypeVar("G")  # It is a generator, plain or asynchronous.
 
 DROPS_AT_ONCE = sys.implementation.name == "cpython"  # Elsewhere the iterator of a failed loop stays alive for a while.
+UNWIND_PAUSES = 16  # Each async generator around a dropped loop takes half a pause to close.
 ATTEMPTS_MAX = 10  # No more loops in a row than these leave the same record unfinished.
 
 REPEATS = (
@@ -91,14 +92,16 @@ class Consuming:
             await last.close()
         if self._closed or self._transport.closing.is_set or (last and last.is_finished()):
             return None
+        if last and last.has_yielded:
+            self._count_attempt(last.unfinished())
         self._member, self._loops = Member(self._transport, self._group, loop), []
         return None if self._closed else self._member  # Another thread may have closed the last one just now.
 
     async def _follow_others(self, member: Member, loop: Loop) -> None:
         """Lets a loop go on inside the others, or else has it repeat what they have left unfinished."""
         others = [other for other in self._loops if other is not loop]
-        if loop is not member.loop and any(other.is_open for other in others):
-            await self._transport.io.pause()  # A dropped async generator keeps its source until the event loop turns.
+        if loop is not member.loop:
+            await self._unwind(others)
         still_open = [other for other in others if other.is_open]
         if self._may_nest and still_open == others:
             if not member.unfinished():
@@ -112,10 +115,17 @@ class Consuming:
         if unfinished := member.unfinished():
             if still_open and DROPS_AT_ONCE and not self._may_nest:
                 raise AyderError(OVERLAP)
-            self._count_attempt(unfinished)
+            if member.has_yielded:
+                self._count_attempt(unfinished)
             self._warn_once(REPEATS)
             member.go_back()
         self._loops = []
+
+    async def _unwind(self, loops: list[Loop]) -> None:
+        """A dropped async generator keeps its source until the event loop turns."""
+        for _ in range(UNWIND_PAUSES):
+            if any(loop.is_open for loop in loops):
+                await self._transport.io.pause()
 
     def _count_attempt(self, unfinished: dict[Place, int]) -> None:
         """The count begins again after its error, so that a program which retries every error outlasts an outage."""
@@ -150,6 +160,7 @@ class Consuming:
 
     async def commit(self) -> None:
         self._transport.check_process()
+        await self._unwind(self._loops[1:])
         # The outer one may be a loop that has failed, and whose iterator the program has kept.
         if self._group.auto_done and any(inner.is_open for inner in self._loops[1:]):
             self._loops[0].end()  # So the next request repeats its record.

@@ -76,6 +76,7 @@ class Member:
         self._due_at = self._paused_at = 0.0
         self._idle_at = math.inf  # An empty batch is due then. The first wait for a page after each yield sets it.
         self._in_body = False  # The program has got a record or batch, which is accepted when it asks again.
+        self.has_yielded = False  # It has, since it began or last went back.
         self._goes_back = False  # It reads from the group's offsets next.
         self._revoked = set[Place]()  # The next poll hands these over.
         self._at_own_ends = False  # It is, once the page is yielded.
@@ -113,6 +114,7 @@ class Member:
                 self._paused_at = monotonic()
             items = await self._run(loop)
             self._in_body, self._idle_at = True, math.inf
+            self.has_yielded = True
             return items
         finally:
             self._turn.release()
@@ -219,8 +221,8 @@ class Member:
             self._io.start(partial(self._committer.run, self._left, self._interrupt_loop, self._is_between_loops))
 
     def _is_between_loops(self) -> bool:
-        """The program may now be working on what an islice has collected, so that is not committed meanwhile."""
-        return self._group.auto_done and self.loop.ended.is_set and not self.loop.of_next
+        """A loop was left with a record, so the program may be working on what an islice has collected."""
+        return self._group.auto_done and self._in_body and self.loop.ended.is_set and not self.loop.of_next
 
     def _lose_partitions(self, cause: ServerError) -> None:
         log(logging.INFO, "joining the group %s again: %s", self._group.name, cause)
@@ -452,12 +454,16 @@ class Member:
     # From one loop to the next
 
     def unfinished(self) -> dict[Place, int]:
+        """Says where a new loop has to go back to. A program that calls `done` may still work on what it has taken."""
+        return self._uncommitted() if self._group.auto_done or self._in_body else {}
+
+    def _uncommitted(self) -> dict[Place, int]:
         """Without automatic commits, the program may have undone all since its last, as in a transaction."""
         return self._progress.unfinished(done_counts=self._group.auto_commit or not self._group.auto_done)
 
     async def fetch_commits(self) -> None:
         """Asks whether the program has committed what is unfinished, as it can with an atomic write of any client."""
-        if self._stop.is_set or not self.unfinished():
+        if self._stop.is_set or not self._uncommitted():
             return
         try:
             for partition in await self._membership.describe(deadline=monotonic() + CLEANUP_SECONDS, budget=None):
@@ -470,7 +476,8 @@ class Member:
         """Has the next request commit what is done, and repeat the rest."""
         self.loop.at = -math.inf
         self._progress.follow(None)
-        self._goes_back, self._in_body, self._at_end = True, False, False
+        self._goes_back = True
+        self._in_body = self._at_end = self.has_yielded = False
 
     def is_ending(self) -> bool:
         return self._stop.is_set or self._failure is not None

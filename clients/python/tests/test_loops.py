@@ -630,6 +630,92 @@ class LoopsTest(unittest.TestCase):
             asyncio.run(poll(p, options))
             self.assertEqual((p.handled, self.committed(p.group)), (VALUES + "gh", 8))
 
+    def test_a_request_that_is_cancelled_before_it_has_begun_does_not_end_the_consumer(self) -> None:
+        async def poll(p: Program) -> None:
+            async with (
+                ayder.AsyncClient(SERVER, token="dev", timeout=120) as client,
+                self.consume(p.group, client) as c,
+            ):
+                with self.assertRaises(TimeoutError):
+                    await asyncio.wait_for(anext(c), 0)  # A deadline has just passed.
+                while record := await anext(c, None):
+                    p.handle(record)
+
+        asyncio.run(poll(p := Program(self.client)))
+        self.assertEqual(p.handled, VALUES)
+
+    def test_short_loops_that_end_by_a_timeout_commit_what_is_finished(self) -> None:
+        async def drain(p: Program, c: Any) -> None:
+            """The timeout fires while the loop waits, and so after it has finished each record."""
+            with suppress(TimeoutError):
+                async with asyncio.timeout(0.02 if p.handled else None) as timeout:
+                    async for record in c:
+                        p.handle(record)
+                        if p.handled == VALUES:
+                            timeout.reschedule(asyncio.get_running_loop().time() + 0.02)
+
+        async def poll(p: Program) -> None:
+            async with (
+                ayder.AsyncClient(SERVER, token="dev", timeout=120) as client,
+                self.consume(p.group, client, until_end=False) as c,
+            ):
+                for _ in range(RETRIES):
+                    await drain(p, c)
+                    await asyncio.sleep(0.2)  # The program has other work.
+                    if self.committed(p.group) == 6:
+                        break
+                self.assertEqual((p.handled, self.committed(p.group)), (VALUES, 6))
+
+        asyncio.run(poll(Program(self.client)))
+
+    def test_a_record_that_fails_behind_several_async_generators_comes_again(self) -> None:
+        async def staged(p: Program, c: Any) -> None:
+            async for item in take(take(take(c, 99), 99), 99):
+                p.handle(item)
+            await c.commit()
+
+        self.check([Case(staged, MANUAL, "f", "abcde" + VALUES, 6), Case(staged, AUTO, "f", VALUES, 6)])
+
+    def test_a_commit_follows_an_inner_loop_over_an_async_generator(self) -> None:
+        async def pairs(p: Program, c: Any) -> None:
+            async for first in c:
+                async for second in take(c, 99):
+                    p.store([first, second])
+                    break
+                await c.commit()
+
+        self.check([Case(pairs, MANUAL, "", VALUES, 6, nests=True)])
+
+    def test_timeouts_during_the_work_on_a_record_are_no_failed_attempts(self) -> None:
+        async def dispatch(p: Program) -> None:
+            async with (
+                ayder.AsyncClient(SERVER, token="dev", timeout=120) as client,
+                self.consume(p.group, client, until_end=False, auto_done=False) as c,
+            ):
+                slow = await anext(c)
+                for _ in range(15):
+                    with suppress(TimeoutError):
+                        async with asyncio.timeout(0.2):
+                            async for record in c:
+                                p.handle(record)
+                                c.done(record)
+                c.done(slow)
+
+        asyncio.run(dispatch(p := Program(self.client)))
+        self.assertEqual((p.handled, self.committed(p.group)), ("bcdef", 6))
+
+    def test_a_consumer_gets_on_or_raises_an_error_in_one_event_loop_after_another(self) -> None:
+        async def one() -> None:
+            p.handle(await anext(c))
+
+        p, client = Program(self.client), ayder.AsyncClient(SERVER, token="dev", timeout=120)
+        self.addCleanup(lambda: asyncio.run(client.aclose()))
+        c = self.consume(p.group, client)
+        with suppress(ayder.AyderError, StopAsyncIteration):
+            for _ in range(RETRIES):
+                asyncio.run(one())
+        self.assertLessEqual(p.handled.count("a"), 10)
+
     def test_an_idle_timeout_yields_empty_batches_and_keeps_the_member(self) -> None:
         def group() -> Any:
             return self.client.request("GET", f"/broker/groups/{self.topic}")
