@@ -358,7 +358,7 @@ func (w *world) repairedWithout(index int, checkpoint []byte) (repaired *world, 
 func TestRepairOfAJournal(t *testing.T) {
 	const (
 		steps   = "some steps of pipeline all, which may read their messages again"
-		windows = "the open windows of pipeline all: replace it with open_windows set to discard"
+		windows = "the saved state of pipeline all: if it fails, replace it with open_windows set to discard"
 	)
 	w := newWorld(t, Config{})
 	w.topic("out", 1)

@@ -166,7 +166,8 @@ func (v *Salvager) giveUpJournals() {
 			v.reportLoss("the newest definition of pipeline %s, and its open windows", name)
 		}
 		if len(missing) > 0 || (v.lostSteps[p.id] && len(v.Gaps(p.Journal(), g.JournalFirst)) > 0) {
-			v.reportLoss("the open windows of pipeline %s: replace it with open_windows set to discard", name)
+			v.reportLoss("the saved state of pipeline %s: if it fails, replace it with open_windows set to discard",
+				name)
 		}
 	}
 }

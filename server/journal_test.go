@@ -302,7 +302,7 @@ func TestALostSegmentOfAJournalIsFoundAndGivenUp(t *testing.T) {
 	lose := func() { testkit.Must(t, j.o.FS.Remove(j.files(".aof")[1])) }
 	lose()
 	sound, report := j.repair(backup.Repair{})
-	if sound || !strings.Contains(report, "the open windows of pipeline p") {
+	if sound || !strings.Contains(report, "the saved state of pipeline p") {
 		t.Errorf("a check finds: %s", report)
 	}
 	j.repair(backup.Repair{From: "backup", Apply: true})

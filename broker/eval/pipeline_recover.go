@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"math"
+	"slices"
 
 	"ayder/broker/problem"
 	"ayder/engine"
@@ -63,6 +64,14 @@ func (r *Executor) remembersNothing() bool {
 	return err == nil && !plan.Remembers()
 }
 
+// needsNoJournal reports whether there is neither a state to load nor a step to replay. Damage to the journal then holds
+// nothing up.
+func (r *Executor) needsNoJournal() bool {
+	unsaved := func(at engine.PipelinePosition) bool { return at.Saved != at.Offset }
+	return r.remembersNothing() && r.savedRevision == r.pipe.Spec().Revision &&
+		!slices.ContainsFunc(r.recovery.Positions, unsaved)
+}
+
 func (r *Executor) recoverNext() error {
 	v := r.recovery
 	switch {
@@ -104,6 +113,11 @@ func (r *Executor) beginRecovery() error {
 	switch {
 	case v.Journaled && r.discards() && !r.skimJournal(): // it may be what does not fit
 		return r.recoverNothing()
+	case v.HasSave && r.needsNoJournal():
+		d, err := r.compile(spec.Revision, spec.Text)
+		r.use(d)
+		v.journal.next, v.loading = v.journal.end, false
+		return err
 	case v.HasSave:
 		return nil
 	}

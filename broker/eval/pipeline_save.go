@@ -27,9 +27,13 @@ type save struct {
 	next  func(dst []byte, bytes int) (piece []byte, last bool)
 }
 
-// stateBytes is about what a save would write.
+// stateBytes is about what a save would write. Without a state, that is no more than a step's record, so it is due after
+// any message, and a restart needs none of them.
 func (r *Executor) stateBytes() int {
-	n := r.op.StateBytes() + pipeSaveHeadBytes
+	n := 1
+	if r.remembers {
+		n = r.op.StateBytes() + pipeSaveHeadBytes
+	}
 	if r.revision > 0 {
 		n += len(r.text)
 	}
