@@ -17,10 +17,14 @@ func (b *Broker) ClusterVersion() raftlog.Version {
 	return min(v, b.options.Version) // it is higher if all nodes have gone back to this release
 }
 
-// RaiseVersion has the leader log a version that every member speaks. Any goroutine may call it.
+// RaiseVersion has the leader log the version that every member speaks, if that is higher. A later call replaces one
+// whose entry still waits. Any goroutine may call it.
 func (b *Broker) RaiseVersion(v raftlog.Version) {
-	if e := b.epoch.Load(); e != nil {
-		e.raisedTo.Store(uint32(v))
+	e := b.epoch.Load()
+	if e == nil {
+		return
+	}
+	if e.raisedTo.Store(uint32(v)); v > b.ClusterVersion() {
 		e.wanted.Store(true)
 		b.wakeOwners()
 	}

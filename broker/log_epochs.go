@@ -252,8 +252,7 @@ func (b *Broker) wakeOwners() { postAll(b.owners, func(*Loop) {}) }
 
 // isDue reports whether the log lacks e, or has it with a lower version.
 func (b *Broker) isDue(e *ownEpoch) bool {
-	epochs := b.NumberedEpochs()
-	return !endsWith(epochs, e) || uint32(epochs[len(epochs)-1].Version) < e.raisedTo.Load()
+	return !endsWith(b.NumberedEpochs(), e) || uint32(b.ClusterVersion()) < e.raisedTo.Load()
 }
 
 // EpochIsDue reports that this node leads in an epoch which it has yet to log.

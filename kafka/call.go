@@ -17,7 +17,7 @@ type call struct {
 	server   *Server
 	timings  slow.Request
 	client   string // the id that the client gives itself
-	address  string // the client's host:port; empty if an older follower has forwarded the request
+	address  string // the client's host:port
 	host     string
 	listener listener
 	code     int16  // the first error in its response

@@ -109,8 +109,8 @@ type Options struct {
 	// Version is what this node speaks; 0: NewestVersion. Release names this program to nodes that speak less.
 	Version Version
 	Release string
-	// LoggedVersion returns the cluster's version as this node has applied it. RaiseVersion asks the leader to log a
-	// higher one, again and again until it has. Neither may block. If they are nil, the version never rises.
+	// LoggedVersion returns the cluster's version as this node has applied it. RaiseVersion tells the leader, again and
+	// again, what all members speak now. Neither may block. If they are nil, the version never rises.
 	LoggedVersion func() Version
 	RaiseVersion  func(Version)
 

@@ -124,7 +124,10 @@ func (n *Node) addMembers(s *Status) {
 	}
 	for _, m := range n.members.all() {
 		x := MemberStatus{Peer: n.peers.peer(string(m.ID)), Voter: m.Suffrage == raft.Voter}
-		x.RaftAddr, x.TooOld = string(m.Address), n.transport.TooOld(m.ID)
+		x.RaftAddr = string(m.Address)
+		if s.Role == RoleLeader || s.Leader == "" { // a follower no longer dials, so it would not notice an upgrade
+			x.TooOld = n.transport.TooOld(m.ID)
+		}
 		if x.ID == n.o.NodeID {
 			x.Match, x.Connected = s.DurableIndex, true
 		} else if p, ok := seen[x.ID]; ok {

@@ -3,13 +3,15 @@ package raftlog
 import (
 	"fmt"
 
+	"github.com/hashicorp/raft"
+
 	"ayder/raftlog/internal/transport"
 )
 
 // Version is a minor version of the protocol between nodes, which includes the kinds of entries that a node can apply.
 //
 // A cluster has one version, which is in its log. The leader raises it once every member has said that it speaks a
-// higher one, and from then on nodes refuse those that speak less. So an entry may be written as soon as the cluster
+// higher one, and from then on refuses those that speak less. So an entry may be written as soon as the cluster
 // has its version, whichever members are down.
 type Version uint16
 
@@ -23,9 +25,10 @@ const (
 // String returns major.minor.
 func (v Version) String() string { return fmt.Sprintf("%d.%d", transport.VersionMajor, uint16(v)) }
 
-// checkVersion refuses a node that could not apply the log.
+// checkVersion refuses a node that could not apply the log. Only the leader goes by the cluster's version: another node
+// may have applied one that has fallen since, and must take the entry that says so.
 func (n *Node) checkVersion(peer *transport.Hello) error {
-	if v := n.o.LoggedVersion(); v > OldestVersion {
+	if v := n.o.LoggedVersion(); v > OldestVersion && (!n.running() || n.raft.State() == raft.Leader) {
 		return peer.Require(uint32(v), n.o.Release)
 	}
 	return peer.Require(transport.OldestMinor, transport.OldestRelease)
@@ -42,7 +45,5 @@ func (n *Node) raiseVersion() {
 			lowest = min(lowest, n.peers.version(string(s.ID)))
 		}
 	}
-	if lowest > n.o.LoggedVersion() {
-		n.o.RaiseVersion(lowest)
-	}
+	n.o.RaiseVersion(lowest)
 }

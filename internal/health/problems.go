@@ -46,9 +46,9 @@ func (v *Survey) Problems() *List {
 }
 
 func (v *Survey) checkMember(l *List, n *Node) {
-	switch {
-	case n.TooOld != "":
-		l.add(NotReady, n.NodeID, refusedRelease, n.TooOld)
+	switch why := v.whyTooOld(n); {
+	case why != "":
+		l.add(NotReady, n.NodeID, refusedRelease, why)
 	case !n.Answered() && v.outside():
 		v.checkHidden(l, n)
 	case n.Status == nil:
@@ -64,6 +64,18 @@ func (v *Survey) checkMember(l *List, n *Node) {
 	}
 }
 
+// whyTooOld asks every node, because a leader that is too old itself refuses nobody.
+func (v *Survey) whyTooOld(n *Node) string {
+	for _, other := range v.Nodes {
+		for i := 0; other.Status != nil && i < len(other.Status.Peers); i++ {
+			if m := &other.Status.Peers[i]; m.NodeID == n.NodeID && m.TooOld != "" {
+				return m.TooOld
+			}
+		}
+	}
+	return n.TooOld
+}
+
 // LocalProblems lists what a node knows without asking: its own problems and, if it leads, what Raft shows of the
 // others.
 func LocalProblems(self Report) *List {
@@ -74,21 +86,18 @@ func LocalProblems(self Report) *List {
 		l.add(NoLeader, s.NodeID, "it knows no leader", awaitVotes)
 	}
 	v.checkNode(l, n)
-	if s.Role != "leader" {
-		return l.sorted()
-	}
 	for _, m := range s.Peers {
-		if m.TooOld != "" {
+		switch {
+		case m.TooOld != "":
 			l.add(NotReady, m.NodeID, refusedRelease, m.TooOld)
-			continue
-		}
-		if !m.inTouch() {
+		case s.Role != "leader":
+		case !m.inTouch():
 			l.add(Unreachable, m.NodeID, "it does not answer the leader",
 				"restart it, or check that "+m.RaftAddr+" is reachable from the leader")
-			continue
+		default:
+			l.checkLag(&m)
+			l.checkClock(m.NodeID, m.ClockAhead-s.correction())
 		}
-		l.checkLag(&m)
-		l.checkClock(m.NodeID, m.ClockAhead-s.correction())
 	}
 	return l.sorted()
 }
