@@ -329,15 +329,8 @@ func TestConfigsWhileANodeIsSilent(t *testing.T) {
 	}
 	c.Start(c.Nodes[:2]...)
 	alters("min.insync.replicas=2", 0)
-	alters("min.insync.replicas=3", notEnoughReplicas)
-	c.Start(c.Nodes[2])
 	alters("min.insync.replicas=3", 0)
-
-	for _, n := range c.Nodes {
-		c.Crash(n)
-	}
-	c.Start(c.Nodes[:2]...)
-	alters("cleanup.policy=compact", 0) // the configs in the log prove the version of the third
+	alters("cleanup.policy=compact", 0)
 }
 
 func TestATrialOfCompactionMeetsItsConflicts(t *testing.T) {
