@@ -328,6 +328,10 @@ func (t *tiering) aboutToErase() (erased func(complete bool)) {
 			if f.late || t.beyondReach(f, known) || !slices.Contains(older, f.folder) {
 				continue
 			}
+			// The survey has no ranges for a topic whose tiering was turned on again meanwhile.
+			if _, surveyed := known[f.folder]; !surveyed && f.sent.After(began) {
+				continue
+			}
 			for at, m := range f.rows {
 				if !known[f.folder].retains(at) && m.sent.Before(began) && !isReading(m) {
 					t.found("the erasure is complete, and %s still has %v at %v", f.name, m, at)
