@@ -39,6 +39,9 @@ type site struct {
 	saved   func(again bool) // goes back to where the last fork did, once more; or nil
 
 	repaired bool // which may have brought back what a removed tombstone hid, as the manual warns
+
+	// From the first restart on, nodes start as a later release. So the cluster's version rises amid the faults.
+	upgrading bool
 }
 
 // fork is where a restore, or a directory that was copied back, has ended a site's history.
