@@ -66,7 +66,9 @@ class AsyncConsumer(BaseConsumer, AsyncIterator[T]):
 
     async def __anext__(self) -> T:
         # The generator's own awaitable would end it for good if it were cancelled before its first step.
-        return await anext(self._iterators.for_next())
+        own = self._iterators.for_next()
+        del self  # A cancelled task keeps this frame.
+        return await anext(own)
 
 
 class AsyncProducer(Sender):

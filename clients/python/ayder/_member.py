@@ -79,6 +79,7 @@ class Member:
         self.has_yielded = False  # It has, since it began or last went back.
         self._goes_back = False  # It reads from the group's offsets next.
         self._revoked = set[Place]()  # The next poll hands these over.
+        self._settles_since = math.inf  # The wait for unfinished records outlasts the requests that timeouts cancel.
         self._at_own_ends = False  # It is, once the page is yielded.
         self._at_end = False
 
@@ -236,7 +237,7 @@ class Member:
         self._drop()
         repeats = self._progress.forget(lambda _: True)
         self._committer.note_join()
-        self._open, self._revoked = [], set()
+        self._open, self._revoked, self._settles_since = [], set(), math.inf
         self._at_own_ends = self._goes_back = False
         return repeats
 
@@ -413,14 +414,18 @@ class Member:
 
     async def _settle(self, places: set[Place] | None) -> bool:
         """Waits for the records of some partitions or of all, and commits. It gives up at a notice."""
-        await self._await_records(places, self._group.hand_over, lambda: self._interrupt.is_set)
+        self._settles_since = min(self._settles_since, monotonic())
+        await self._await_records(places, self._settles_since, self._group.hand_over, lambda: self._interrupt.is_set)
         if self._interrupt.is_set:
             return False
+        self._settles_since = math.inf
         await self._flush()
         return True
 
-    async def _await_records(self, places: set[Place] | None, seconds: float, gives_up: Callable[[], bool]) -> None:
-        await self._changes.wait(lambda: gives_up() or not self._progress.awaited(places), monotonic() + seconds)
+    async def _await_records(
+        self, places: set[Place] | None, since: float, seconds: float, gives_up: Callable[[], bool]
+    ) -> None:
+        await self._changes.wait(lambda: gives_up() or not self._progress.awaited(places), since + seconds)
         if not gives_up() and (awaited := self._progress.awaited(places)):
             message = "a record of %s/%d is not done after %g s, so it and those after it may be repeated"
             self._warn(message, *awaited[0], seconds)
@@ -454,16 +459,12 @@ class Member:
     # From one loop to the next
 
     def unfinished(self) -> dict[Place, int]:
-        """Says where a new loop has to go back to. A program that calls `done` may still work on what it has taken."""
-        return self._uncommitted() if self._group.auto_done or self._in_body else {}
-
-    def _uncommitted(self) -> dict[Place, int]:
         """Without automatic commits, the program may have undone all since its last, as in a transaction."""
         return self._progress.unfinished(done_counts=self._group.auto_commit or not self._group.auto_done)
 
     async def fetch_commits(self) -> None:
         """Asks whether the program has committed what is unfinished, as it can with an atomic write of any client."""
-        if self._stop.is_set or not self._uncommitted():
+        if self._stop.is_set or not self.unfinished():
             return
         try:
             for partition in await self._membership.describe(deadline=monotonic() + CLEANUP_SECONDS, budget=None):
@@ -565,7 +566,9 @@ class Member:
             self._left.set()
 
     async def _finish(self, seconds: float) -> None:
-        await self._await_records(None, seconds, lambda: bool(self._failure or self._lost or self._committer.failure))
+        await self._await_records(
+            None, monotonic(), seconds, lambda: bool(self._failure or self._lost or self._committer.failure)
+        )
         deadline, refusal = monotonic() + CLEANUP_SECONDS, None
         try:
             if self._group.auto_commit and not self._lost:

@@ -704,6 +704,79 @@ class LoopsTest(unittest.TestCase):
         asyncio.run(dispatch(p := Program(self.client)))
         self.assertEqual((p.handled, self.committed(p.group)), ("bcdef", 6))
 
+    def test_a_failed_chunk_that_a_timeout_has_ended_comes_again(self) -> None:
+        async def until_quiet(c: Any, chunk: list[Any]) -> list[Any]:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(None) as timeout:
+                    async for record in c:
+                        chunk.append(record)
+                        timeout.reschedule(asyncio.get_running_loop().time() + 0.3)
+            return chunk
+
+        async def flat(p: Program, c: Any) -> None:
+            p.store(chunk := await until_quiet(c, []))
+            c.done(chunk)
+
+        async def nested(p: Program, c: Any) -> None:
+            async for first in c:
+                p.store(chunk := await until_quiet(c, [first]))
+                c.done(chunk)
+                break
+
+        async def retry(p: Program, idiom: Any) -> None:
+            async with (
+                ayder.AsyncClient(SERVER, token="dev", timeout=120) as client,
+                self.consume(p.group, client, until_end=False, **DONE) as c,
+            ):
+                with self.assertRaises(ConnectionError):
+                    await idiom(p, c)
+                self.fill("gh")
+                await idiom(p, c)
+
+        for idiom in (flat, nested):
+            p, self.topic = Program(self.client, "a"), os.urandom(8).hex()
+            self.fill()
+            with self.subTest(idiom=idiom.__name__):
+                asyncio.run(retry(p, idiom))
+                self.assertEqual((p.handled, self.committed(p.group)), (VALUES + "gh", 8))
+
+    def test_timeouts_do_not_put_off_the_repeat_of_a_record_that_is_never_done(self) -> None:
+        async def poll(p: Program) -> None:
+            async with (
+                ayder.AsyncClient(SERVER, token="dev", timeout=120) as client,
+                self.consume(p.group, client, until_end=False, auto_done=False, hand_over=0.5) as c,
+            ):
+                async for _ in c:
+                    break
+                for _ in range(10 * RETRIES):
+                    with suppress(TimeoutError):
+                        async with asyncio.timeout(0.2):
+                            async for record in c:
+                                p.handle(record)
+                                c.done(record)
+                    if p.handled == VALUES:
+                        return
+
+        asyncio.run(poll(p := Program(self.client)))
+        self.assertEqual(p.handled, VALUES)
+
+    def test_a_cancelled_request_does_not_keep_a_dropped_consumer_in_its_group(self) -> None:
+        async def drain(p: Program, c: Any) -> None:
+            for _ in VALUES:
+                p.handle(await anext(c))
+            request = p.keep(asyncio.ensure_future(anext(c)))  # It keeps its traceback.
+            await asyncio.wait([request], timeout=0.1)
+            request.cancel()
+
+        async def main(p: Program) -> None:
+            async with ayder.AsyncClient(SERVER, token="dev", timeout=120) as client:
+                await drain(p, self.consume(p.group, client, until_end=False))
+                for _ in range(RETRIES):
+                    await asyncio.sleep(0.1 if self.members(p.group) else 0)
+                self.assertEqual(self.members(p.group), [])
+
+        asyncio.run(main(Program(self.client)))
+
     def test_a_consumer_gets_on_or_raises_an_error_in_one_event_loop_after_another(self) -> None:
         async def one() -> None:
             p.handle(await anext(c))
