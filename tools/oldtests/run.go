@@ -41,7 +41,10 @@ func (t *tree) test(s suite, pattern string) error {
 	return errors.Join(failures...)
 }
 
-// testsOf leaves out the tests that build still older releases, because the copy has no history.
+// leftOut are the tests that build still older releases, because the copy has no history, and one that repeats
+// others without sitecustomize.py.
+var leftOut = regexp.MustCompile(`OldRelease|OnTheNewestPython`)
+
 func (t *tree) testsOf(s suite, pattern string) (names []string, err error) {
 	wanted, err := regexp.Compile(pattern)
 	if err != nil {
@@ -57,7 +60,7 @@ func (t *tree) testsOf(s suite, pattern string) (names []string, err error) {
 			return nil, err
 		}
 		for _, m := range testFunc.FindAllStringSubmatch(string(text), -1) {
-			if wanted.MatchString(m[1]) && !strings.Contains(m[1], "OldRelease") {
+			if wanted.MatchString(m[1]) && !leftOut.MatchString(m[1]) {
 				names = append(names, m[1])
 			}
 		}
