@@ -28,7 +28,7 @@ type save struct {
 }
 
 // stateBytes is about what a save would write. Without a state, that is no more than a step's record, so it is due after
-// any message, and a restart needs none of them.
+// any message, and a restart needs none of them. A replaced definition is part of each save, and too long for every step.
 func (r *Executor) stateBytes() int {
 	n := 1
 	if r.remembers {
