@@ -746,9 +746,9 @@ class LoopsTest(unittest.TestCase):
                 ayder.AsyncClient(SERVER, token="dev", timeout=120) as client,
                 self.consume(p.group, client, until_end=False, auto_done=False, hand_over=0.5) as c,
             ):
-                async for _ in c:
-                    break
-                for _ in range(10 * RETRIES):
+                for _ in VALUES:
+                    await anext(c)
+                for _ in range(RETRIES):
                     with suppress(TimeoutError):
                         async with asyncio.timeout(0.2):
                             async for record in c:
