@@ -24,7 +24,8 @@ func (b *Broker) RaiseVersion(v raftlog.Version) {
 	if e == nil {
 		return
 	}
-	if e.raisedTo.Store(uint32(v)); v > b.ClusterVersion() {
+	e.raisedTo.Store(uint32(v))
+	if v > b.ClusterVersion() {
 		e.wanted.Store(true)
 		b.wakeOwners()
 	}

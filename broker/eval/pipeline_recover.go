@@ -64,8 +64,8 @@ func (r *Executor) remembersNothing() bool {
 	return err == nil && !plan.Remembers()
 }
 
-// needsNoJournal reports whether there is neither a state to load nor a step to replay. Damage to the journal then holds
-// nothing up.
+// needsNoJournal reports whether there is neither a state to load nor a step to replay. Damage to the journal then
+// holds nothing up.
 func (r *Executor) needsNoJournal() bool {
 	unsaved := func(at engine.PipelinePosition) bool { return at.Saved != at.Offset }
 	return r.remembersNothing() && r.savedRevision == r.pipe.Spec().Revision &&

@@ -27,8 +27,9 @@ type save struct {
 	next  func(dst []byte, bytes int) (piece []byte, last bool)
 }
 
-// stateBytes is about what a save would write. Without a state, that is no more than a step's record, so it is due after
-// any message, and a restart needs none of them. A replaced definition is part of each save, and too long for every step.
+// stateBytes is about what a save would write. Without a state, that is no more than a step's record, so it is due
+// after any message, and a restart needs none of them. A replaced definition is part of each save, and too long to log
+// in every step.
 func (r *Executor) stateBytes() int {
 	n := 1
 	if r.remembers {

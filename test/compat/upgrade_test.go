@@ -137,9 +137,9 @@ func TestEveryFeatureWorksWithANodeDownAfterTheUpgradeOfAnOldRelease(t *testing.
 			return testkit.Succeeded(r, err)
 		})
 	}
-	c.Produce("t", 0, []byte("{}"))
+	last := c.Produce("t", 0, []byte("{}"))
 	c.Start(c.Nodes[2])
-	c.Holds(c.Nodes[2], "t", 0, 3) // with the atomic request's, so it has applied all of the above
+	c.Holds(c.Nodes[2], "t", 0, int(last.Offset)+1) // so it has applied all of the above
 }
 
 // A node of the release before the last could not apply the log.

@@ -85,7 +85,8 @@ func (c testCluster) beginAs(v raftlog.Version, n *cluster.Node) {
 func TestAFollowerForgetsThatANodeWasTooOld(t *testing.T) {
 	t.Parallel()
 	c := startThree(t, servertest.Options{})
-	all, second, last := c.Nodes, c.Nodes[1], c.Nodes[2]
+	all := c.Nodes
+	second, last := all[1], all[2]
 	c.restartAs(nextVersion, all...)
 	c.awaitVersion(nextVersion, all...)
 	c.Lead(second)
@@ -98,7 +99,8 @@ func TestAFollowerForgetsThatANodeWasTooOld(t *testing.T) {
 	c.restartAs(nextVersion, last)
 	c.MustAllHold("t", 0, c.more("t", nil, 3))
 	r, err := c.Ask(second, "GET", "/ha/membership", nil)
-	if testkit.Must(t, err); bodyHas(r, "too_old") {
+	testkit.Must(t, err)
+	if bodyHas(r, "too_old") {
 		t.Fatal(&r)
 	}
 }

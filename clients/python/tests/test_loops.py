@@ -726,7 +726,7 @@ class LoopsTest(unittest.TestCase):
         async def retry(p: Program, idiom: Any) -> None:
             async with (
                 ayder.AsyncClient(SERVER, token="dev", timeout=120) as client,
-                self.consume(p.group, client, until_end=False, **DONE) as c,
+                self.consume(p.group, client, until_end=False, auto_done=False, hand_over=0) as c,
             ):
                 with self.assertRaises(ConnectionError):
                     await idiom(p, c)
