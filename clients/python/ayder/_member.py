@@ -156,8 +156,7 @@ class Member:
         if not self._joined:
             await self._join()
         if self._goes_back:
-            if await self._settle(None):
-                self._forget()
+            await self._repeat_unfinished()
             return None
         if self._group.batches and self._group.auto_done:
             await self._flush(fills=True)
@@ -479,6 +478,16 @@ class Member:
         self._progress.follow(None)
         self._goes_back = True
         self._in_body = self._at_end = self.has_yielded = False
+
+    async def _repeat_unfinished(self) -> None:
+        """If all becomes done during the wait, it reads on, because the program may have yet to commit that."""
+        if not await self._settle(None):
+            return
+        if self._group.auto_done or self.unfinished():
+            self._forget()
+        elif not self._open:
+            self._progress.accept()
+        self._goes_back = False
 
     def is_ending(self) -> bool:
         return self._stop.is_set or self._failure is not None

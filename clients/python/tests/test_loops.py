@@ -777,6 +777,61 @@ class LoopsTest(unittest.TestCase):
 
         asyncio.run(main(Program(self.client)))
 
+    def test_a_new_loop_with_manual_commits_does_not_repeat_what_is_done_while_it_waits(self) -> None:
+        async def work(p: Program, c: Any, record: ayder.Record, may_end: asyncio.Event, commits: bool) -> None:
+            await may_end.wait()
+            p.handle(record)
+            c.done(record)
+            if commits:
+                await c.commit()
+
+        async def dispatch(p: Program, workers_commit: bool) -> None:
+            async with (
+                ayder.AsyncClient(SERVER, token="dev", timeout=120) as client,
+                self.consume(p.group, client, until_end=False, auto_done=False, auto_commit=False) as c,
+                asyncio.TaskGroup() as tasks,
+            ):
+                may_end = asyncio.Event()
+                for seconds in (None, 3):
+                    with suppress(TimeoutError):
+                        async with asyncio.timeout(seconds) as timeout:
+                            async for record in c:
+                                tasks.create_task(work(p, c, record, may_end, workers_commit))
+                                timeout.reschedule(asyncio.get_running_loop().time() + 0.5)
+                    await c.commit()
+                    asyncio.get_running_loop().call_later(1, may_end.set)  # That is well within `hand_over`.
+
+        for workers_commit in (False, True):
+            with self.subTest(workers_commit=workers_commit):
+                asyncio.run(dispatch(p := Program(self.client), workers_commit))
+                self.assertEqual((p.handled, self.committed(p.group)), (VALUES, 6))
+
+    def test_a_dispatcher_that_commits_after_each_timeout_gets_on(self) -> None:
+        async def work(p: Program, c: Any, record: ayder.Record, may_end: asyncio.Event) -> None:
+            await may_end.wait()
+            p.handle(record)
+            c.done(record)
+
+        async def dispatch(p: Program) -> None:
+            async with (
+                ayder.AsyncClient(SERVER, token="dev", timeout=120) as client,
+                self.consume(p.group, client, until_end=False, auto_done=False, auto_commit=False) as c,
+                asyncio.TaskGroup() as tasks,
+            ):
+                for _ in range(RETRIES):
+                    may_end = asyncio.Event()
+                    with suppress(TimeoutError):
+                        async with asyncio.timeout(0.7):
+                            async for record in c:
+                                tasks.create_task(work(p, c, record, may_end))
+                    await c.commit()
+                    asyncio.get_running_loop().call_later(0.2, may_end.set)  # The work outlasts its loop.
+                    if self.committed(p.group) == 6:
+                        break
+
+        asyncio.run(dispatch(p := Program(self.client)))
+        self.assertEqual((p.handled, self.committed(p.group)), (VALUES, 6))
+
     def test_a_consumer_gets_on_or_raises_an_error_in_one_event_loop_after_another(self) -> None:
         async def one() -> None:
             p.handle(await anext(c))
