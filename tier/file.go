@@ -52,7 +52,7 @@ func (f *storedFile) bytesAt(start, n int64) (_ []byte, err error) {
 	s := f.source
 	if start < f.at || start+n > f.at+int64(len(f.window)) {
 		f.window, f.at = nil, start
-		f.window, _, err = objstore.GetRange(s.ctx, s.store, f.Name, start, max(n, s.windowBytes))
+		f.window, _, err = s.store.GetRange(s.ctx, f.Name, start, max(n, s.windowBytes))
 		if err = s.done("read", f.Name, err); err != nil {
 			return nil, err
 		}

@@ -25,6 +25,8 @@ const day = 24 * time.Hour
 
 // bucket is a store in memory.
 type bucket struct {
+	objstore.Store
+
 	mu       sync.Mutex
 	objects  map[string][]byte
 	requests map[string]int // by verb
@@ -79,6 +81,15 @@ func (b *bucket) Get(ctx context.Context, name string) (data []byte, _ error) {
 		return nil
 	})
 	return data, err
+}
+
+func (b *bucket) GetRange(ctx context.Context, name string, off, n int64) ([]byte, int64, error) {
+	data, err := b.Get(ctx, name)
+	size := int64(len(data))
+	if off < 0 {
+		off = max(size-n, 0)
+	}
+	return data[min(off, size):min(off+n, size)], size, err
 }
 
 func (b *bucket) Delete(ctx context.Context, name string) error {

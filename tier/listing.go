@@ -173,7 +173,7 @@ func (l *listing) expect() error {
 }
 
 func (l *listing) compare() error {
-	err := objstore.Walk(l.ctx, l.options.Store, l.manifest.Folder, func(o objstore.Object) error {
+	err := l.options.Store.Walk(l.ctx, l.manifest.Folder, func(o objstore.Object) error {
 		l.see(o)
 		return nil
 	})

@@ -31,6 +31,8 @@ var errFault = errors.New("a planted fault")
 
 // store is a bucket in memory.
 type store struct {
+	objstore.Store // nil: what a backup never calls
+
 	mu            sync.Mutex
 	objects       map[string][]byte
 	calls         map[string]int

@@ -96,32 +96,32 @@ func (w *Writer) warn(kind Warning, err error) {
 
 // countingStore is a store whose requests are counted.
 type countingStore struct {
-	store objstore.Store
+	objstore.Store
 	stats *Stats
 }
 
 func (c countingStore) Put(ctx context.Context, name string, data []byte, once bool) error {
 	c.stats.Requests.Add(1)
 	c.stats.Bytes.Add(uint64(len(data)))
-	return c.store.Put(ctx, name, data, once)
+	return c.Store.Put(ctx, name, data, once)
 }
 
 func (c countingStore) Get(ctx context.Context, name string) ([]byte, error) {
 	c.stats.Requests.Add(1)
-	return c.store.Get(ctx, name)
+	return c.Store.Get(ctx, name)
 }
 
 func (c countingStore) GetPart(ctx context.Context, name string, off int64) ([]byte, error) {
 	c.stats.Requests.Add(1)
-	return objstore.GetPart(ctx, c.store, name, off)
+	return objstore.GetPart(ctx, c.Store, name, off)
 }
 
 func (c countingStore) List(ctx context.Context, folder, after string, visit func(objstore.Entry) error) error {
 	c.stats.Requests.Add(1)
-	return c.store.List(ctx, folder, after, visit)
+	return c.Store.List(ctx, folder, after, visit)
 }
 
 func (c countingStore) Delete(ctx context.Context, name string) error {
 	c.stats.Requests.Add(1)
-	return c.store.Delete(ctx, name)
+	return c.Store.Delete(ctx, name)
 }

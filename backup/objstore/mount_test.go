@@ -38,7 +38,7 @@ func TestAnUnmountedDirectoryIsUnavailable(t *testing.T) {
 	testkit.Must(t, os.RemoveAll(dir+"/topic"))
 	mount.unmounted.Store(true)
 	errs := everyCall(ctx, s)
-	errs["nested put"], errs["walk"] = s.Put(ctx, name, nil, true), Walk(ctx, s, "topic/folder", nil)
+	errs["nested put"], errs["walk"] = s.Put(ctx, name, nil, true), s.Walk(ctx, "topic/folder", nil)
 	_, _, errs["tail"] = GetTail(ctx, s, name, 1)
 	for call, err := range errs {
 		if !errors.Is(err, ErrUnavailable) || !strings.Contains(err.Error(), "no longer mounted") {

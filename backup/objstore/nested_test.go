@@ -32,11 +32,11 @@ func readsRanges(t *testing.T, s Store) {
 		{-1, 10, text},
 		{-1, 64 << 10, text},
 	} {
-		got, size, err := GetRange(ctx, s, name, c.off, c.n)
+		got, size, err := s.GetRange(ctx, name, c.off, c.n)
 		if err != nil || string(got) != c.want || size != int64(len(text)) {
 			t.Errorf("%+v: %q of %d, %v", c, got, size, err)
 		}
-		if got, size, err = GetRange(ctx, s, "t/x/empty", c.off, c.n); err != nil || len(got) != 0 || size != 0 {
+		if got, size, err = s.GetRange(ctx, "t/x/empty", c.off, c.n); err != nil || len(got) != 0 || size != 0 {
 			t.Errorf("%+v of an empty object: %q of %d, %v", c, got, size, err)
 		}
 	}
@@ -58,7 +58,7 @@ func walksNestedFolders(t *testing.T, s Store) {
 	}
 	check := func() {
 		got := map[string]int64{}
-		testkit.Must(t, Walk(ctx, s, "t/x", func(o Object) error {
+		testkit.Must(t, s.Walk(ctx, "t/x", func(o Object) error {
 			got[o.Name] += o.Size
 			return nil
 		}))
@@ -67,7 +67,7 @@ func walksNestedFolders(t *testing.T, s Store) {
 		}
 	}
 	check()
-	if err := Walk(ctx, s, "t/x", func(Object) error { return os.ErrClosed }); !errors.Is(err, os.ErrClosed) {
+	if err := s.Walk(ctx, "t/x", func(Object) error { return os.ErrClosed }); !errors.Is(err, os.ErrClosed) {
 		t.Error(err)
 	}
 	for name := range want {
@@ -87,7 +87,7 @@ func TestAWrongRangeIsRefused(t *testing.T) {
 		b := bucketOn(t, at("http://127.0.0.1:1"), func(*http.Request) (*http.Response, error) {
 			return reply(status, body, "ETag", "1", "Content-Range", contentRange)
 		})
-		data, size, err := GetRange(t.Context(), b, "f/1", 2, 3)
+		data, size, err := b.GetRange(t.Context(), "f/1", 2, 3)
 		return string(data), size, err
 	}
 	if got, size, err := get(http.StatusOK, "0123456", ""); got != "234" || size != 7 || err != nil {
@@ -144,7 +144,7 @@ func TestADirectorySyncsAndRemovesNestedFolders(t *testing.T) {
 
 	testkit.Must(t, os.RemoveAll(dir))
 	_, _, tail := GetTail(ctx, s, "t/x/a", 1)
-	walk := Walk(ctx, s, "t/x", nil)
+	walk := s.Walk(ctx, "t/x", nil)
 	for _, err := range []error{s.Put(ctx, "t/x/a", nil, true), s.Delete(ctx, "t/x/a"), walk, tail} {
 		mustSay(t, err, "must exist")
 	}

@@ -13,29 +13,16 @@ import (
 	"ayder/aof"
 )
 
-// RangeGetter is a Store that can read a part of an object in one request, or that wraps one.
-type RangeGetter interface {
-	// GetRange is the function of that name. A negative off stands for the last n bytes.
-	GetRange(ctx context.Context, name string, off, n int64) (data []byte, size int64, err error)
-}
-
-// GetRange is Get for n bytes from off on, or as many as there are. It also returns the size of the whole object.
-func GetRange(ctx context.Context, s Store, name string, off, n int64) (data []byte, size int64, err error) {
-	if n <= 0 || n > objectBytesMax {
-		return nil, 0, fmt.Errorf("cannot read %d bytes of %s", n, name)
-	} else if ranges, ok := s.(RangeGetter); ok {
-		return ranges.GetRange(ctx, name, off, n)
-	}
-	whole, err := s.Get(ctx, name)
-	if err != nil {
-		return nil, 0, err
-	}
-	return cutRange(whole, off, n), int64(len(whole)), nil
-}
-
-// GetTail is GetRange for the last n bytes.
+// GetTail is Store.GetRange for the last n bytes.
 func GetTail(ctx context.Context, s Store, name string, n int64) (data []byte, size int64, err error) {
-	return GetRange(ctx, s, name, -1, n)
+	return s.GetRange(ctx, name, -1, n)
+}
+
+func checkRange(name string, n int64) error {
+	if n <= 0 || n > objectBytesMax {
+		return fmt.Errorf("cannot read %d bytes of %s", n, name)
+	}
+	return nil
 }
 
 // clampRange returns the part of a range that an object of this size has.
@@ -54,6 +41,9 @@ func cutRange(whole []byte, off, n int64) []byte {
 }
 
 func (b *bucket) GetRange(ctx context.Context, name string, off, n int64) (data []byte, size int64, err error) {
+	if err := checkRange(name, n); err != nil {
+		return nil, 0, err
+	}
 	span := fmt.Sprintf("bytes=%d-%d", off, off+n-1)
 	if off < 0 {
 		span = fmt.Sprintf("bytes=-%d", n)
@@ -94,6 +84,9 @@ func (b *bucket) GetRange(ctx context.Context, name string, off, n int64) (data 
 }
 
 func (d directory) GetRange(ctx context.Context, name string, off, n int64) ([]byte, int64, error) {
+	if err := checkRange(name, n); err != nil {
+		return nil, 0, err
+	}
 	var size int64
 	data, err := d.call(ctx, 0, func(w *watchdog) (data []byte, err error) {
 		data, size, err = d.readRange(w, d.path(name), off, n)

@@ -42,9 +42,14 @@ type Store interface {
 	Put(ctx context.Context, name string, data []byte, once bool) error
 	// Get returns an object, ErrArchived, or ErrNotFound if the store itself says or lists that there is none.
 	Get(ctx context.Context, name string) ([]byte, error)
+	// GetRange is Get for n bytes from off on, or as many as there are. A negative off stands for the last n bytes.
+	// It also returns the size of the whole object.
+	GetRange(ctx context.Context, name string, off, n int64) (data []byte, size int64, err error)
 	// List visits the objects in a folder that sort after a name, which may be empty, in any order. The folder must
 	// have no folders in it: see Walk.
 	List(ctx context.Context, folder, after string, visit func(Entry) error) error
+	// Walk visits the objects in a folder and in all folders below it, in any order.
+	Walk(ctx context.Context, folder string, visit func(Object) error) error
 	// Delete removes an object, if it exists.
 	Delete(ctx context.Context, name string) error
 }

@@ -11,22 +11,8 @@ import (
 // Object is what Walk finds.
 type Object struct {
 	Name     string // below the folder, with slashes
-	Size     int64  // in bytes; -1 if the store is no Walker
+	Size     int64  // in bytes
 	Archived bool   // as for an Entry
-}
-
-// Walker is a Store that can list nested folders with sizes, or that wraps one.
-type Walker interface {
-	Walk(ctx context.Context, folder string, visit func(Object) error) error
-}
-
-// Walk visits the objects in a folder and in all folders below it, in any order. Of a store that is no Walker, it
-// visits what List does.
-func Walk(ctx context.Context, s Store, folder string, visit func(Object) error) error {
-	if walker, ok := s.(Walker); ok {
-		return walker.Walk(ctx, folder, visit)
-	}
-	return s.List(ctx, folder, "", func(e Entry) error { return visit(Object{e.Name, -1, e.Archived}) })
 }
 
 func (b *bucket) Walk(ctx context.Context, folder string, visit func(Object) error) error {

@@ -109,6 +109,14 @@ func (f *FaultyStore) Get(ctx context.Context, name string) ([]byte, error) {
 	return f.store.Get(ctx, name)
 }
 
+// GetRange implements objstore.Store.
+func (f *FaultyStore) GetRange(ctx context.Context, name string, off, n int64) ([]byte, int64, error) {
+	if err := f.admit(ctx, name); err != nil {
+		return nil, 0, err
+	}
+	return f.store.GetRange(ctx, name, off, n)
+}
+
 // List implements objstore.Store.
 func (f *FaultyStore) List(ctx context.Context, folder, after string, visit func(objstore.Entry) error) error {
 	if err := f.admit(ctx, ""); err != nil {
@@ -117,12 +125,12 @@ func (f *FaultyStore) List(ctx context.Context, folder, after string, visit func
 	return f.store.List(ctx, folder, after, visit)
 }
 
-// Walk implements objstore.Walker.
+// Walk implements objstore.Store.
 func (f *FaultyStore) Walk(ctx context.Context, folder string, visit func(objstore.Object) error) error {
 	if err := f.admit(ctx, ""); err != nil {
 		return err
 	}
-	return objstore.Walk(ctx, f.store, folder, visit)
+	return f.store.Walk(ctx, folder, visit)
 }
 
 // Delete implements objstore.Store.

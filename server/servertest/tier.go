@@ -1,7 +1,6 @@
 package servertest
 
 import (
-	"context"
 	"sync"
 
 	"ayder/aof"
@@ -36,7 +35,7 @@ func (s *Server) TierDisk() *aoftest.MemFS {
 }
 
 // SetTierStore puts a store of the test's own in the place of TierDisk, for all machines of a cluster. Each start of a
-// node calls open. A store that wraps another must be an objstore.Walker.
+// node calls open.
 func (s *Server) SetTierStore(open func() objstore.Store) {
 	s.tier.mu.Lock()
 	defer s.tier.mu.Unlock()
@@ -69,7 +68,7 @@ func (s *Server) tierOptions(c *config.Config, n *node) (store objstore.Store, f
 	default:
 		store, err = objstore.Open(s.TierDisk(), location)
 	}
-	return walkingStore{nodeStore{store, n}}, fileBytes, err
+	return nodeStore{store, n}, fileBytes, err
 }
 
 // forget lets go of the files when the test has ended.
@@ -77,13 +76,6 @@ func (site *tierSite) forget() {
 	site.mu.Lock()
 	defer site.mu.Unlock()
 	site.disk, site.open = nil, nil
-}
-
-// walkingStore is a nodeStore that keeps its store's objstore.Walker.
-type walkingStore struct{ nodeStore }
-
-func (s walkingStore) Walk(ctx context.Context, folder string, visit func(objstore.Object) error) error {
-	return objstore.Walk(ctx, s.Store, folder, visit)
 }
 
 // TierReader is that of the running node.

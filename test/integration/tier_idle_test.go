@@ -26,7 +26,7 @@ func (s *tallyStore) Put(ctx context.Context, name string, data []byte, once boo
 
 func (s *tallyStore) Walk(ctx context.Context, folder string, visit func(objstore.Object) error) error {
 	s.listings.Add(1)
-	return objstore.Walk(ctx, s.store, folder, visit)
+	return s.store.Walk(ctx, folder, visit)
 }
 
 func (s *tallyStore) List(ctx context.Context, folder, after string, visit func(objstore.Entry) error) error {
@@ -37,6 +37,11 @@ func (s *tallyStore) List(ctx context.Context, folder, after string, visit func(
 func (s *tallyStore) Get(ctx context.Context, name string) ([]byte, error) {
 	s.others.Add(1)
 	return s.store.Get(ctx, name)
+}
+
+func (s *tallyStore) GetRange(ctx context.Context, name string, off, n int64) ([]byte, int64, error) {
+	s.others.Add(1)
+	return s.store.GetRange(ctx, name, off, n)
 }
 
 func (s *tallyStore) Delete(ctx context.Context, name string) error {

@@ -42,6 +42,8 @@ type object struct {
 
 // store is the bucket of one continuous backup. Unlike a disk, it can be rude, and be copied in an instant.
 type store struct {
+	objstore.Store // nil: what a backup never calls
+
 	objects  map[string]object
 	latency  time.Duration   // each way
 	puts     clock.Alarm     // is rung when an upload begins, if somebody waits

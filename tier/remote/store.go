@@ -161,7 +161,7 @@ func (s *store) get(path string, off, n int64) (data []byte, size int64, err err
 		if off < 0 {
 			data, size, err = objstore.GetTail(ctx, s.Store, path, n)
 		} else {
-			data, size, err = objstore.GetRange(ctx, s.Store, path, off, n)
+			data, size, err = s.Store.GetRange(ctx, path, off, n)
 		}
 		return len(data), err
 	})
@@ -173,7 +173,7 @@ var errEnough = errors.New("one object is enough")
 // hasFolder reports whether there is any object in a folder.
 func (s *store) hasFolder(folder string) (found bool, _ error) {
 	err := s.inTurn(0, func(ctx context.Context) (int, error) {
-		err := objstore.Walk(ctx, s.Store, folder, func(objstore.Object) error { return errEnough })
+		err := s.Store.Walk(ctx, folder, func(objstore.Object) error { return errEnough })
 		if found = errors.Is(err, errEnough); found {
 			return 0, nil
 		}
