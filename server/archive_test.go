@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"ayder/aof"
+	"ayder/backup/archive/archivetest"
 	"ayder/backup/objstore"
 	"ayder/test/testkit"
 )
@@ -67,6 +68,10 @@ func (b beforeClaim) Get(ctx context.Context, name string) ([]byte, error) {
 		b.do()
 	}
 	return b.Store.Get(ctx, name)
+}
+
+func (b beforeClaim) GetRange(ctx context.Context, name string, off, n int64) ([]byte, int64, error) {
+	return archivetest.RangeOf(ctx, b.Get, name, off, n)
 }
 
 func TestABackupIsClaimedLast(t *testing.T) {

@@ -16,8 +16,12 @@ func (s badBlockStore) Get(ctx context.Context, name string) ([]byte, error) {
 	return s.read(ctx, func() ([]byte, error) { return s.Store.Get(ctx, name) })
 }
 
-func (s badBlockStore) GetPart(ctx context.Context, name string, off int64) ([]byte, error) {
-	return s.read(ctx, func() ([]byte, error) { return objstore.GetPart(ctx, s.Store, name, off) })
+func (s badBlockStore) GetRange(ctx context.Context, name string, off, n int64) (data []byte, size int64, err error) {
+	data, err = s.read(ctx, func() (b []byte, err error) {
+		b, size, err = s.Store.GetRange(ctx, name, off, n)
+		return b, err
+	})
+	return data, size, err
 }
 
 // read believes an I/O error only if it comes again after a listing has worked, because a network mount gives the same

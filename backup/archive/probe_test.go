@@ -7,6 +7,7 @@ import (
 
 	"ayder/backup"
 	"ayder/backup/archive"
+	"ayder/backup/archive/archivetest"
 	"ayder/backup/objstore"
 )
 
@@ -22,6 +23,10 @@ func (d denying) Get(ctx context.Context, name string) ([]byte, error) {
 		return nil, objstore.ErrUnlisted
 	}
 	return b, err
+}
+
+func (d denying) GetRange(ctx context.Context, name string, off, n int64) ([]byte, int64, error) {
+	return archivetest.RangeOf(ctx, d.Get, name, off, n)
 }
 
 func TestOnlyAKeyThatCanReadFindsABackupEmpty(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"ayder/aof"
 	"ayder/backup"
 	"ayder/backup/archive"
+	"ayder/backup/archive/archivetest"
 	"ayder/backup/objstore"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
@@ -39,6 +40,10 @@ func (o *observed) Get(ctx context.Context, name string) ([]byte, error) {
 	}
 	o.gets[name]++
 	return o.Store.Get(ctx, name)
+}
+
+func (o *observed) GetRange(ctx context.Context, name string, off, n int64) ([]byte, int64, error) {
+	return archivetest.RangeOf(ctx, o.Get, name, off, n)
 }
 
 // blobs is how many were fetched.

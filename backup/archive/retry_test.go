@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ayder/backup/archive"
+	"ayder/backup/archive/archivetest"
 	"ayder/backup/objstore"
 )
 
@@ -31,6 +32,10 @@ func (o *outage) List(context.Context, string, string, func(objstore.Entry) erro
 }
 
 func (*outage) Get(context.Context, string) ([]byte, error) { return nil, objstore.ErrNotFound }
+
+func (o *outage) GetRange(ctx context.Context, name string, off, n int64) ([]byte, int64, error) {
+	return archivetest.RangeOf(ctx, o.Get, name, off, n)
+}
 
 func TestAReaderRetriesOnlyTransientFailures(t *testing.T) {
 	busy := fmt.Errorf("%w: slow down", objstore.ErrUnavailable)

@@ -104,6 +104,10 @@ func (s *store) Get(_ context.Context, name string) (data []byte, err error) {
 	return data, err
 }
 
+func (s *store) GetRange(ctx context.Context, name string, off, n int64) ([]byte, int64, error) {
+	return archivetest.RangeOf(ctx, s.Get, name, off, n)
+}
+
 func (s *store) List(_ context.Context, folder, after string, visit func(objstore.Entry) error) error {
 	var all []string
 	err := s.call("list", func() error { all = slices.Collect(maps.Keys(s.objects)); return nil })

@@ -111,9 +111,9 @@ func (c countingStore) Get(ctx context.Context, name string) ([]byte, error) {
 	return c.Store.Get(ctx, name)
 }
 
-func (c countingStore) GetPart(ctx context.Context, name string, off int64) ([]byte, error) {
+func (c countingStore) GetRange(ctx context.Context, name string, off, n int64) ([]byte, int64, error) {
 	c.stats.Requests.Add(1)
-	return objstore.GetPart(ctx, c.Store, name, off)
+	return c.Store.GetRange(ctx, name, off, n)
 }
 
 func (c countingStore) List(ctx context.Context, folder, after string, visit func(objstore.Entry) error) error {

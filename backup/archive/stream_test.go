@@ -18,16 +18,16 @@ type partsStore struct {
 	failFrom int64
 }
 
-func (s *partsStore) GetPart(ctx context.Context, name string, off int64) ([]byte, error) {
+func (s *partsStore) GetRange(ctx context.Context, name string, off, n int64) ([]byte, int64, error) {
 	if off >= s.failFrom {
-		return nil, objstore.ErrUnavailable
+		return nil, 0, objstore.ErrUnavailable
 	}
-	b, err := objstore.GetPart(ctx, s.Store, name, off)
+	b, size, err := s.Store.GetRange(ctx, name, off, n)
 	s.largest = max(s.largest, len(b))
-	return b, err
+	return b, size, err
 }
 
-func TestALargeObjectOfADirectoryIsReadInParts(t *testing.T) {
+func TestALargeObjectIsReadInParts(t *testing.T) {
 	a, err := Open(aof.OS(), objstore.Location{URL: t.TempDir()}, "")
 	testkit.Must(t, err)
 	plain := make([]byte, objstore.PartBytes+100)

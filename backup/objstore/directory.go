@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"math"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
@@ -158,14 +157,6 @@ func (p guardedRenameFS) Rename(from, to string) error {
 }
 
 func (d directory) Get(ctx context.Context, name string) ([]byte, error) {
-	return d.get(ctx, name, 0, math.MaxInt64)
-}
-
-func (d directory) GetPart(ctx context.Context, name string, off int64) ([]byte, error) {
-	return d.get(ctx, name, off, PartBytes)
-}
-
-func (d directory) get(ctx context.Context, name string, off, bytesMax int64) ([]byte, error) {
 	return d.call(ctx, 0, func(w *watchdog) ([]byte, error) {
 		f, err := aof.OpenReader(d.fs, d.path(name))
 		if errors.Is(err, fs.ErrNotExist) {
@@ -178,10 +169,7 @@ func (d directory) get(ctx context.Context, name string, off, bytesMax int64) ([
 		if info, err := d.fs.Stat(d.path(name)); err == nil {
 			size = info.Size()
 		}
-		if err := skip(f, off); err != nil {
-			return nil, err
-		}
-		return readAll(w, io.LimitReader(f, bytesMax), min(size-off, bytesMax))
+		return readAll(w, f, size)
 	})
 }
 

@@ -54,21 +54,14 @@ type Store interface {
 	Delete(ctx context.Context, name string) error
 }
 
-// PartBytes is the size of the parts in which GetPart reads a directory's objects.
+// PartBytes is the size of the parts in which GetPart reads. Most objects of a backup are smaller, and so take one
+// request.
 const PartBytes = 4 << 20
 
-// PartGetter is a Store that can read a large object without having all of it in memory, or that wraps one.
-type PartGetter interface {
-	GetPart(ctx context.Context, name string, off int64) ([]byte, error)
-}
-
-// GetPart is Get for the bytes from off on. If it returns exactly PartBytes, more may follow.
+// GetPart reads a large object piece by piece, from off on. If it returns exactly PartBytes, more may follow.
 func GetPart(ctx context.Context, s Store, name string, off int64) ([]byte, error) {
-	if parts, ok := s.(PartGetter); ok {
-		return parts.GetPart(ctx, name, off)
-	}
-	b, err := s.Get(ctx, name)
-	return b[min(off, int64(len(b))):], err
+	data, _, err := s.GetRange(ctx, name, off, PartBytes)
+	return data, err
 }
 
 // Location is where a Store is, and how to reach it.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"ayder/backup"
+	"ayder/backup/archive/archivetest"
 	"ayder/backup/objstore"
 	"ayder/internal/clock"
 )
@@ -154,6 +155,10 @@ func (s *store) Get(ctx context.Context, name string) ([]byte, error) {
 		return nil, err
 	}
 	return bytes.Clone(data), nil
+}
+
+func (s *store) GetRange(ctx context.Context, name string, off, n int64) ([]byte, int64, error) {
+	return archivetest.RangeOf(ctx, s.Get, name, off, n)
 }
 
 // List asks for two pages, so it can fail halfway.
