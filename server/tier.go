@@ -16,7 +16,7 @@ func openTierStore(o *Options) (err error) {
 	if c.Tier.To == "" || o.TierStore != nil {
 		return nil
 	}
-	if o.TierStore, err = objstore.Open(o.OtherFS, c.Backup.Location(c.Tier.To)); err != nil {
+	if o.TierStore, err = objstore.Open(o.OtherFS, c.Tier.Location(&c.Backup)); err != nil {
 		return SettingsError{fmt.Errorf("tier-to: %w", err)}
 	}
 	return nil

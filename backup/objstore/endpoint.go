@@ -16,6 +16,7 @@ type endpoint struct {
 	url    url.URL // its path does not end in a slash
 	region string
 	amazon bool
+	names  Names
 }
 
 var (
@@ -40,21 +41,23 @@ func amazonHost(region string) string {
 }
 
 func endpointOf(l Location) (endpoint, error) {
+	names := l.names()
 	if l.Endpoint == "" && l.Region != "" {
 		l.Endpoint = "https://s3.amazonaws.com"
 	}
 	u, err := url.Parse(l.Endpoint)
 	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" || u.User != nil ||
 		u.RawQuery != "" || u.Fragment != "" {
-		return endpoint{}, fmt.Errorf("%s needs --backup-endpoint as http[s]://HOST[:PORT][/PATH], or for Amazon "+
-			"--backup-region", l.URL)
+		return endpoint{}, fmt.Errorf("%s needs %s as http[s]://HOST[:PORT][/PATH], or for Amazon %s",
+			l.URL, names.Endpoint, names.Region)
 	}
 	// Proxies drop a default port from the host, which would spoil the signature.
 	host := strings.TrimSuffix(u.Host, map[string]string{"http": ":80", "https": ":443"}[u.Scheme])
 	region := cmp.Or(l.Region, s3utils.GetRegionFromURL(*u))
 	if region != "" && amazonPlain.MatchString(host) {
 		if !regionName.MatchString(region) {
-			return endpoint{}, fmt.Errorf("--backup-region %q is not the name of a region, such as eu-west-1", region)
+			return endpoint{}, fmt.Errorf("%s %q is not the name of a region, such as eu-west-1",
+				names.Region, region)
 		}
 		host = amazonHost(region)
 	}
@@ -62,7 +65,17 @@ func endpointOf(l Location) (endpoint, error) {
 		url:    url.URL{Scheme: u.Scheme, Host: host, Path: strings.TrimRight(u.Path, "/")},
 		region: cmp.Or(region, "us-east-1"),
 		amazon: s3utils.IsAmazonEndpoint(*u) || s3utils.IsAmazonOutpostsEndpoint(*u) || host == amazonHost(region),
+		names:  names,
 	}, nil
+}
+
+// OtherProviders reports whether a bucket's name means different buckets at two locations. In doubt, it does not. All
+// of Amazon's endpoints share their names.
+func OtherProviders(a, b Location) bool {
+	x, errX := endpointOf(a)
+	y, errY := endpointOf(b)
+	return errX == nil && errY == nil && (!x.amazon || !y.amazon) &&
+		(!strings.EqualFold(x.url.Host, y.url.Host) || x.url.Path != y.url.Path)
 }
 
 func (e endpoint) String() string { return e.url.String() }
@@ -72,7 +85,7 @@ func (e endpoint) bucketURL(name string, virtualHost bool) (url.URL, error) {
 	u := e.url
 	switch {
 	case virtualHost && net.ParseIP(u.Hostname()) != nil:
-		return u, fmt.Errorf("--backup-virtual-host needs an endpoint with a host name, not %s", e)
+		return u, fmt.Errorf("%s needs an endpoint with a host name, not %s", e.names.VirtualHost, e)
 	case virtualHost || s3utils.IsVirtualHostSupported(u, name):
 		u.Host = name + "." + u.Host
 	default:

@@ -27,19 +27,23 @@ type keySource interface {
 
 // keySourceOf has no chain of fallbacks, which would end at a metadata service that nobody has asked for.
 func keySourceOf(fsys aof.FS, l Location, e endpoint, transport http.RoundTripper) (keySource, error) {
+	flag, variable := "--"+e.names.Keys, "AYDER_"+strings.ToUpper(e.names.Keys)
 	switch {
 	case l.CredentialsFile != "" && (l.InstanceRole || l.AccessKey != "" || l.SecretKey != ""):
-		return nil, errors.New("--backup-credentials-file goes with neither --backup-instance-role nor " +
-			"AYDER_BACKUP_ACCESS_KEY_ID and its secret")
+		return nil, fmt.Errorf("%s-credentials-file goes with neither %[1]s-instance-role nor %s_ACCESS_KEY_ID and "+
+			"its secret", flag, variable)
 	case l.CredentialsFile != "":
-		f := keyFile{fsys, l.CredentialsFile, cmp.Or(l.Profile, "default"), newWorkers()}
+		f := keyFile{fsys, l.CredentialsFile, cmp.Or(l.Profile, "default"), flag + "-profile", newWorkers()}
 		_, err := f.read()
 		return f, err
 	case l.InstanceRole:
 		return roleOf(l, e, transport), nil
 	case l.AccessKey == "" || l.SecretKey == "":
-		return nil, fmt.Errorf("%s needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, --backup-credentials-file, or "+
-			"--backup-instance-role", l.URL)
+		if e.names.Keys == "backup" { // only they default to the usual variables
+			variable = "AWS"
+		}
+		return nil, fmt.Errorf("%s needs %s_ACCESS_KEY_ID and %[2]s_SECRET_ACCESS_KEY, %s-credentials-file, or "+
+			"%[3]s-instance-role", l.URL, variable, flag)
 	}
 	k := keys{l.AccessKey, l.SecretKey, l.SessionToken}
 	if strings.ContainsAny(k.id+k.token, "\r\n") {
@@ -57,6 +61,7 @@ func (keys) renewed(*watchdog, keys, bool) bool { return false }
 type keyFile struct {
 	fs            aof.FS
 	path, profile string
+	profileFlag   string
 	workers       workers
 }
 
@@ -83,11 +88,16 @@ func (f keyFile) read() (keys, error) {
 		return keys{}, fmt.Errorf("the file of credentials: %w", err)
 	}
 	k, err := parseKeys(text, f.profile)
+	if errors.Is(err, errNoKeys) {
+		err = fmt.Errorf("%w; %s chooses another", err, f.profileFlag)
+	}
 	if err != nil {
 		return keys{}, fmt.Errorf("the file of credentials %s %w", f.path, err)
 	}
 	return k, nil
 }
+
+var errNoKeys = errors.New("needs aws_access_key_id and aws_secret_access_key")
 
 // parseKeys reads a profile. Lines before the first one belong to "default", so a file of variables will do as well.
 // Its errors end a sentence about the file, and quote nothing of it.
@@ -123,8 +133,7 @@ func parseKeys(text []byte, profile string) (k keys, err error) {
 		}
 	}
 	if k.id == "" || k.secret == "" {
-		return keys{}, fmt.Errorf("needs aws_access_key_id and aws_secret_access_key under [%s]; --backup-profile "+
-			"chooses another", profile)
+		return keys{}, fmt.Errorf("%w under [%s]", errNoKeys, profile)
 	}
 	return k, nil
 }

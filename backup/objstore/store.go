@@ -2,6 +2,7 @@
 package objstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,6 +79,18 @@ type Location struct {
 
 	// With InstanceRole, the token in this file is exchanged for credentials, by default at the store's own provider.
 	WebIdentityFile, STSEndpoint string
+
+	Names Names // zero: the backup's
+}
+
+// Names are the settings behind a Location, for errors: those that were given, or else those to give.
+type Names struct {
+	Endpoint, Region, VirtualHost string // flags or variables
+	Keys                          string // the word in the credentials' flags and variables: "backup" or "tier"
+}
+
+func (l Location) names() Names {
+	return cmp.Or(l.Names, Names{"--backup-endpoint", "--backup-region", "--backup-virtual-host", "backup"})
 }
 
 // IsBucket tells a bucket from a directory.

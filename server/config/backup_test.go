@@ -30,7 +30,9 @@ func TestBackupTakesTheUsualVariables(t *testing.T) {
 		},
 	} {
 		c, err := Parse(nil, environment(pairs...))
-		if got := c.Backup.Location(""); err != nil || got != want {
+		got := c.Backup.Location("")
+		got.Names = objstore.Names{}
+		if err != nil || got != want {
 			t.Errorf("got %+v, %v; want %+v", got, err, want)
 		}
 	}

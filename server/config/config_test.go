@@ -97,25 +97,22 @@ func TestEveryFieldHasOneSetting(t *testing.T) {
 	rows := 0
 	everySetting(&c, func(setting) { rows++ })
 	settings := 0
-	for i := range fields.NumField() {
-		f := fields.Type().Field(i)
-		if f.Name == "HA" || !f.IsExported() { // made from the others
-			continue
-		}
-		reaches := func(set, initial reflect.Value) {
-			settings++
-			if set.Equal(initial) {
-				t.Errorf("no setting reaches %s", f.Name)
+	var reaches func(set, initial reflect.Value)
+	reaches = func(set, initial reflect.Value) {
+		for i := range set.NumField() {
+			switch f := set.Type().Field(i); {
+			case f.Name == "HA" || !f.IsExported(): // made from the others
+			case f.Type.Kind() == reflect.Struct:
+				reaches(set.Field(i), initial.Field(i))
+			default:
+				settings++
+				if set.Field(i).Equal(initial.Field(i)) {
+					t.Errorf("no setting reaches %s.%s", set.Type(), f.Name)
+				}
 			}
 		}
-		if f.Type.Kind() != reflect.Struct {
-			reaches(fields.Field(i), defaults.Field(i))
-			continue
-		}
-		for j := range f.Type.NumField() {
-			reaches(fields.Field(i).Field(j), defaults.Field(i).Field(j))
-		}
 	}
+	reaches(fields, defaults)
 	if rows != settings {
 		t.Errorf("%d settings for %d fields", rows, settings)
 	}

@@ -60,20 +60,17 @@ func (c *Config) idleWarnings() (warnings []string) {
 			warnings = append(warnings, "without "+other+", these settings have no effect: "+strings.Join(flags, ", "))
 		}
 	}
-	b := &c.Backup
-	bucket := []string{
-		"backup-endpoint", "backup-region", "backup-credentials-file", "backup-profile",
-		"backup-web-identity-token-file", "backup-sts-endpoint",
+	withBucket := func(owner string, a *Access) {
+		needs(a.CredentialsFile != "", owner+"-credentials-file", owner+"-profile")
+		needs(a.InstanceRole, owner+"-instance-role", owner+"-web-identity-token-file", owner+"-sts-endpoint")
 	}
-	if b.InstanceRole { // a switch that is given as off says what happens
-		bucket = append(bucket, "backup-instance-role")
-	}
+	b, t := &c.Backup, &c.Tier
+	bucket := b.flags("backup")
 	own := []string{"backup-every", "backup-keep", "backup-reread", "backup-key-file"}
 	switch {
-	case objstore.IsBucket(b.To) || objstore.IsBucket(c.Tier.To):
-		needs(b.CredentialsFile != "", "backup-credentials-file", "backup-profile")
-		needs(b.InstanceRole, "backup-instance-role", "backup-web-identity-token-file", "backup-sts-endpoint")
-	case c.Tier.To != "":
+	case objstore.IsBucket(b.To) || (objstore.IsBucket(t.To) && t.Own.Endpoint == ""):
+		withBucket("backup", &b.Access)
+	case t.To != "" && t.Own.Endpoint == "":
 		needs(false, "s3:// in backup-to or tier-to", bucket...)
 	case b.To != "":
 		needs(false, "s3:// in backup-to", bucket...)
@@ -81,9 +78,27 @@ func (c *Config) idleWarnings() (warnings []string) {
 		own = append(bucket, own...)
 	}
 	needs(b.To != "", "backup-to", own...)
-	needs(c.Tier.To != "", "tier-to", "tier-keep-deleted")
+	needs(t.To != "", "tier-to", "tier-keep-deleted", "tier-reread")
+	if objstore.IsBucket(t.To) {
+		withBucket("tier", &t.Own)
+	} else {
+		needs(false, "s3:// in tier-to", t.Own.flags("tier")...)
+	}
 	needs(!c.PushPublic || c.SigningKeyFile != "", "signing-key-file", "push-public")
 	kafka := c.Kafka.Listen != "" || c.KafkaTLS.Listen != "" || c.KafkaInternal.Listen != ""
 	needs(kafka, "kafka-listen", "kafka-rack", "kafka-join-delay")
 	return warnings
+}
+
+// flags are those that mean nothing without a bucket.
+func (a *Access) flags(owner string) (flags []string) {
+	for _, s := range a.settings(owner, accessDefaults{}) {
+		if _, isBool := s.to.(boolValue); s.flag != "" && !isBool {
+			flags = append(flags, s.flag)
+		}
+	}
+	if a.InstanceRole { // a switch that is given as off says what happens
+		flags = append(flags, owner+"-instance-role")
+	}
+	return flags
 }

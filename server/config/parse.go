@@ -51,6 +51,7 @@ func Parse(args []string, env func(string) string) (Config, error) {
 	}
 	c.Listen = cmp.Or(c.Listen, c.ListenDefault)
 	c.Backup.takeUsualVariables(env)
+	c.Tier.takePlatformVariables(env)
 	c.clusterGiven = strings.Join(given, ", ")
 	if err := errors.Join(faults...); err != nil {
 		return Config{}, err
