@@ -177,7 +177,7 @@ func (b *bucket) explain(r *refusal) error {
 	case r.Code == "RequestTimeTooSkewed":
 		return fmt.Errorf("the clocks of this machine and of %s differ: %w", b.endpoint, r)
 	case r.Code == "PathStyleDomainForbidden" || r.Code == "SecondLevelDomainForbidden":
-		return fmt.Errorf("%s needs --backup-virtual-host: %w", b.endpoint, r)
+		return fmt.Errorf("%s needs %s: %w", b.endpoint, b.endpoint.names.VirtualHost, r)
 	case r.concernsKeys():
 		return fmt.Errorf("%s refuses the credentials for bucket %s: %w", b.endpoint, b.name, r)
 	case r.status == http.StatusNotFound || (r.Code == "" && r.status/100 == 2):
