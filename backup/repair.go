@@ -58,6 +58,7 @@ type Repair struct {
 	Cut       bool      // give up what cannot be read
 	Apply     bool      // else only say what would happen
 	FS        aof.FS    // of the directory and of From; nil: the operating system's
+	Evicted   *uint64   // if not nil, gets the number of messages that an intact log leaves to the tier store
 }
 
 type repairJob struct {
@@ -181,6 +182,9 @@ func (w *repairJob) checkFilesAndReplay() (*repair.Report, error) {
 	}
 	t.state.NoteMissing([]engine.Range{{First: 1, Next: report.First}})
 	err = cmp.Or(replay, t.finish(nil, report.Last, false))
+	if w.Evicted != nil {
+		*w.Evicted = t.state.EvictedMessages()
+	}
 	if len(t.lost) > 0 {
 		report.Damage = []*aof.Damage{{File: w.dir, Reason: "a file is missing: some messages are in no segment"}}
 	}

@@ -36,7 +36,8 @@ type Report struct {
 	Notes      []string
 	Points     int
 	Objects    int
-	Bytes      int64 // as they are stored
+	Bytes      int64  // as they are stored
+	Evicted    uint64 // messages that the newest point leaves to the tier store
 }
 
 // Period is a series of states of one log.
@@ -244,7 +245,7 @@ func (c *checker) checkRange(o *rangeResult, newest, oldest bool) error {
 			return err
 		}
 		if added.Point != nil && newest {
-			r = &replay{}
+			r, c.Evicted = &replay{}, added.Point.Evicted
 		}
 		if err := c.checkFiles(o, &added.step, afterFirstLine(object), r); err != nil {
 			return err

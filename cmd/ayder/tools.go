@@ -105,13 +105,18 @@ func checkTool() *dirTool {
 		"missing, damaged or archived, with their offsets. To check beside a running server, restore a new backup\n" +
 		"into another directory, and check that."
 	tierTo := t.flags.String("tier-to", "", "also verify the files of tiered topics, in this bucket or directory")
-	access := config.BackupFlags(t.flags)
+	tierAccess, access := config.TierFlags(t.flags), config.BackupFlags(t.flags)
 	t.run = func(args []string) (int, error) {
 		if len(args) != 1 {
 			return 0, t.usage()
 		}
 		if *tierTo != "" {
-			return checkWithTierStore(args[0], *tierTo, access)
+			b, err := access(os.Getenv)
+			tier, tierErr := tierAccess(*tierTo, os.Getenv)
+			if err = errors.Join(err, tierErr); err != nil {
+				return 0, usageError{err}
+			}
+			return checkWithTierStore(args[0], tier.Location(b))
 		}
 		if place, err := openArchive(args[0], access); err != nil {
 			return 0, err
@@ -122,7 +127,9 @@ func checkTool() *dirTool {
 		if err != nil {
 			return 0, err
 		}
-		sound, err := checkDir(dir)
+		var evicted uint64
+		sound, err := checkDir(dir, &evicted)
+		noteUnchecked(evicted, "add --tier-to STORE")
 		return statusOf(sound), err
 	}
 	return t
@@ -136,17 +143,19 @@ func checkArchive(place *archive.Archive) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	defer noteUnchecked(r.Evicted, "restore the backup, and check that with --tier-to STORE")
 	return statusOf(r.OK()), r.Print(os.Stdout)
 }
 
-func checkDir(dir string) (sound bool, err error) {
+// checkDir sets evicted, if that is not nil, for a data directory.
+func checkDir(dir string, evicted *uint64) (sound bool, err error) {
 	found, err := backup.Verify(aof.OS(), dir)
 	switch {
 	case errors.Is(err, backup.ErrNoBackup):
 		if err := backup.MustHoldLog(aof.OS(), dir); err != nil {
 			return false, fmt.Errorf("%w, and it is no backup", err)
 		}
-		return backup.Repair{}.Run(dir, os.Stdout)
+		return backup.Repair{Evicted: evicted}.Run(dir, os.Stdout)
 	case err != nil:
 		return false, err
 	case !found.OK():
