@@ -48,15 +48,15 @@ readonly own_step_packages='^ayder/(api/internal/console|test/(clients|compat|ma
 readonly own_step_tests='RealS3|SQLEngines|OldRelease|LibrariesRunPrograms'
 
 # The slow tests of whole servers are too many for the step slow. It has those that protect acknowledged writes where
-# the simulation cannot, in real processes and on real disks, those that bound what a write costs, and the main ones of
-# access control and backups.
+# the simulation cannot, in real processes and on real disks, those that protect the only copy of evicted messages,
+# and the main ones of access control and backups.
 readonly whole_servers='^ayder/((api|backup/archive|kafka|test/(integration|e2e))$|tools/)'
 readonly slow_files=(
 	api/{atomic_round,auth,leader_changes}_test.go
 	backup/archive/{archive,faults}_test.go
 	tools/{crashtest,histcheck}/*_test.go
-	test/e2e/{check,cluster,directory_linux,failing_disk_linux,kill,log_linux}_test.go
-	test/integration/{amplification,cluster_{failover,founding,membership},holes_install,log}_test.go
+	test/e2e/{check,cluster,failing_disk_linux,kill,tier,tier_check}_test.go
+	test/integration/{cluster_{failover,membership},evicted_readers,holes_install}_test.go
 )
 
 # Nor can the step race have all tests of these packages. It has those whose subject is what goroutines and loops share.
