@@ -41,10 +41,10 @@ install_duckdb() {
 
 # install_parquet gets the readers of tiered topics' files.
 install_parquet() {
-	local packages=(--only-binary :all: duckdb==2.0.1 pyarrow==27.0.0)
+	local packages=(--only-binary :all: duckdb==2.0.1 pyarrow==27.0.0 pandas==3.1.2 fastparquet==2026.11.0)
 	bin/parquet/bin/pip -q install "${packages[@]}" 2>/dev/null ||
 		{ python3 -m venv bin/parquet && bin/parquet/bin/pip -q install "${packages[@]}"; } ||
-		{ rm -rf bin/parquet && lacking "DuckDB and pyarrow" pip; }
+		{ rm -rf bin/parquet && lacking "DuckDB, pyarrow and fastparquet" pip; }
 }
 
 install_browser() { debian chromium chromium-headless-shell; }

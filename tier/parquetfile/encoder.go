@@ -2,6 +2,7 @@ package parquetfile
 
 import (
 	"bytes"
+	"encoding/binary"
 	"math"
 	"slices"
 	"sync"
@@ -36,12 +37,15 @@ type encoder struct {
 // chunk is the finished pages of one column in the open row group.
 type chunk struct {
 	pages []byte
+	// twin is empty unless the deltas of a page exceed widthMax. Then it is the chunk for other engines, with such
+	// pages PLAIN. Our own readers, those of 0.8.0 too, know only deltas, so the file has both.
+	twin []byte
 	chunkTotals
 	bounds [2][8]byte // memory for the statistics
 }
 
 type chunkTotals struct {
-	values, nulls, plainBytes int64
+	values, nulls, plainBytes int64 // as other engines see the chunk
 	lowest, highest           int64 // of the numbers, if values > nulls
 }
 
@@ -60,8 +64,7 @@ func takeEncoder() *encoder {
 	for i := range columns {
 		c := &columns[i]
 		e.group.Columns[i].MetaData = format.ColumnMetaData{
-			Type: c.physicalType(), Encoding: []format.Encoding{c.encoding(), format.RLE},
-			PathInSchema: c.appendPath(nil), Codec: format.Zstd,
+			Type: c.physicalType(), PathInSchema: c.appendPath(nil), Codec: format.Zstd,
 		}
 	}
 	return e
@@ -86,7 +89,7 @@ func (e *encoder) add(partition uint32, offset, frameMs uint64, m *record.Record
 
 func (e *encoder) chunkBytes() (n int) {
 	for i := range e.chunks {
-		n += len(e.chunks[i].pages)
+		n += len(e.chunks[i].pages) + len(e.chunks[i].twin)
 	}
 	return n
 }
@@ -106,17 +109,19 @@ func (e *encoder) endPages() {
 
 func (e *encoder) endPage(c *column, p *page, to *chunk) {
 	count, nulls := p.count(c), int64(bytes.Count(p.defined, []byte{0}))
-	e.plain = p.appendTo(e.plain[:0], c, &e.scratch)
-	e.packed = e.zstd.EncodeAll(e.plain, e.packed[:0])
-	e.header = format.PageHeader{
-		Type: format.DataPage, UncompressedPageSize: int32(len(e.plain)), CompressedPageSize: int32(len(e.packed)),
-		DataPageHeader: thrift.New(format.DataPageHeader{
-			NumValues: int32(count), Encoding: c.encoding(), Statistics: format.Statistics{NullCount: nulls},
-			DefinitionLevelEncoding: format.RLE, RepetitionLevelEncoding: format.RLE,
-		}),
+	start := len(to.pages)
+	var plainBytes int
+	var wide bool
+	to.pages, plainBytes, wide = e.appendPage(to.pages, c, p, c.encoding(), nulls)
+	switch {
+	case wide:
+		if len(to.twin) == 0 {
+			to.twin = append(to.twin, to.pages[:start]...)
+		}
+		to.twin, plainBytes, _ = e.appendPage(to.twin, c, p, format.Plain, nulls)
+	case len(to.twin) > 0:
+		to.twin = append(to.twin, to.pages[start:]...)
 	}
-	header := e.marshal(&e.header)
-	to.pages = append(append(to.pages, header...), e.packed...)
 	if len(p.numbers) > 0 {
 		if to.values == to.nulls {
 			to.lowest, to.highest = math.MaxInt64, math.MinInt64
@@ -125,24 +130,53 @@ func (e *encoder) endPage(c *column, p *page, to *chunk) {
 	}
 	to.values += int64(count)
 	to.nulls += nulls
-	to.plainBytes += int64(len(header) + len(e.plain))
+	to.plainBytes += int64(plainBytes)
 	p.reset()
 }
+
+func (e *encoder) appendPage(
+	b []byte, c *column, p *page, encoding format.Encoding, nulls int64,
+) (_ []byte, plainBytes int, wide bool) {
+	e.plain, wide = p.appendTo(e.plain[:0], c, encoding, &e.scratch)
+	e.packed = e.zstd.EncodeAll(e.plain, e.packed[:0])
+	e.header = format.PageHeader{
+		Type: format.DataPage, UncompressedPageSize: int32(len(e.plain)), CompressedPageSize: int32(len(e.packed)),
+		DataPageHeader: thrift.New(format.DataPageHeader{
+			NumValues: int32(p.count(c)), Encoding: encoding, Statistics: format.Statistics{NullCount: nulls},
+			DefinitionLevelEncoding: format.RLE, RepetitionLevelEncoding: format.RLE,
+		}),
+	}
+	header := e.marshal(&e.header)
+	return append(append(b, header...), e.packed...), len(header) + len(e.plain), wide
+}
+
+// twinField begins a binary field with the number 0, in Thrift's compact protocol. In front of a page, it becomes an
+// unknown field of that page's header. So our readers, which go from page to page, skip the twin in it. Other engines
+// go where the footer says.
+const twinField = "\x08\x00"
 
 // appendGroup moves the finished pages to the end of the file, as a row group.
 func (e *encoder) appendGroup(file []byte, rows int64, ordinal int) []byte {
 	g := &e.group
 	g.NumRows, g.FileOffset = rows, int64(len(file))
 	g.Ordinal = int16(min(ordinal, math.MaxInt16))
-	g.TotalByteSize, g.TotalCompressedSize = 0, int64(e.chunkBytes())
+	g.TotalByteSize, g.TotalCompressedSize = 0, 0
 	for i := range e.chunks {
 		c, meta := &e.chunks[i], &g.Columns[i].MetaData
+		shown := c.pages
+		meta.Encoding = append(meta.Encoding[:0], columns[i].encoding(), format.RLE)
+		if len(c.twin) > 0 {
+			file = binary.AppendUvarint(append(file, twinField...), uint64(len(c.twin)))
+			shown, meta.Encoding = c.twin, append(meta.Encoding, format.Plain)
+		}
 		meta.NumValues, meta.DataPageOffset = c.values, int64(len(file))
-		meta.TotalUncompressedSize, meta.TotalCompressedSize = c.plainBytes, int64(len(c.pages))
+		meta.TotalUncompressedSize, meta.TotalCompressedSize = c.plainBytes, int64(len(shown))
 		meta.Statistics = c.statistics(&columns[i])
 		g.TotalByteSize += c.plainBytes
-		file = append(file, c.pages...)
-		c.pages, c.chunkTotals = c.pages[:0], chunkTotals{}
+		g.TotalCompressedSize += meta.TotalCompressedSize
+		file = append(append(file, c.twin...), c.pages...)
+		c.pages, c.twin = c.pages[:0], c.twin[:0]
+		c.chunkTotals = chunkTotals{}
 	}
 	e.groups.Write(e.marshal(g))
 	return file

@@ -36,12 +36,13 @@ func TestSQLEnginesReadTheFiles(t *testing.T) {
 	testkit.Slow(t)
 	const python = "../../bin/parquet/bin/python"
 	if _, err := os.Stat(python); err != nil {
-		t.Skip("DuckDB and pyarrow are not in bin/parquet, where .ci/run installs them")
+		t.Skip("DuckDB, pyarrow and fastparquet are not in bin/parquet, where .ci/run installs them")
 	}
 	dir := t.TempDir()
 	ordered, _ := messagesOf(shopEvent, 1<<20)
 	for name, messages := range map[string][]message{
 		"empty": nil, "odd": oddMessages(), "random": randomMessages(testkit.Random(t), 12_000), "ordered": ordered,
+		"jumping": jumpingTimes(),
 	} {
 		rows := [][]any{}
 		for i := range messages {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/parquet-go/parquet-go/encoding/delta"
 	"github.com/parquet-go/parquet-go/encoding/rle"
+	"github.com/parquet-go/parquet-go/format"
 )
 
 var (
@@ -45,19 +46,20 @@ func (p *page) addBytes(b []byte, present bool) {
 }
 
 // appendTo encodes the page, without a header and uncompressed. It may grow and overwrite scratch.
-func (p *page) appendTo(b []byte, c *column, scratch *[]byte) []byte {
+func (p *page) appendTo(b []byte, c *column, encoding format.Encoding, scratch *[]byte) (_ []byte, wide bool) {
 	if c.inHeader {
 		b = appendLevels(b, p.repeats, scratch)
 	}
 	if c.hasDefinitionLevels() {
 		b = appendLevels(b, p.defined, scratch)
 	}
-	if !c.isNumber() {
-		return append(b, p.strings...)
+	if encoding == format.DeltaBinaryPacked {
+		return appendDeltas(b, p.numbers) // for numbers from 0 to 2³¹-1, this is also the encoding of an INT32
 	}
-	// For numbers from 0 to 2³¹-1, this is also the encoding of an INT32.
-	*scratch, _ = numberEncoding.EncodeInt64(*scratch, p.numbers) // it cannot fail
-	return append(b, *scratch...)
+	for _, n := range p.numbers { // only times jump, and they have 64 bits
+		b = le.AppendUint64(b, uint64(n))
+	}
+	return append(b, p.strings...), false
 }
 
 func appendLevels(b, levels []byte, scratch *[]byte) []byte {

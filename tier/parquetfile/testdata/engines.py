@@ -1,4 +1,4 @@
-"""Checks that DuckDB and pyarrow find the rows of each NAME.json of a directory in its NAME.parquet."""
+"""Checks that DuckDB, pyarrow and fastparquet find the rows of each NAME.json of a directory in its NAME.parquet."""
 
 import base64
 import json
@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import duckdb
+import pandas as pd
 import pyarrow as pa
 import pyarrow.dataset as ds
 import pyarrow.parquet as pq
@@ -64,6 +65,13 @@ def check_rows(file: Path) -> None:
     columns = [table[c].cast(pa.int64()) if TYPES[c][0] == TIME else table[c] for c in COMPARED]
     same(f"pyarrow, {file.name}", plain(list(zip(*(c.to_pylist() for c in columns), strict=True))), want)
 
+    frame = pd.read_parquet(file, engine="fastparquet")
+    for i, c in enumerate(COMPARED):
+        if c != "headers":  # it cannot read a list of structs
+            values = frame[c].values.astype("datetime64[ms]").view("int64") if TYPES[c][0] == TIME else frame[c]
+            got = [None if null else v for v, null in zip(values.tolist(), frame[c].isna(), strict=True)]
+            same(f"fastparquet, {file.name}, {c}", plain(got), [row[i] for row in want])
+
     metadata, first = pq.read_metadata(file), 0
     for group in map(metadata.row_group, range(metadata.num_row_groups)):
         rows, first = want[first : first + group.num_rows], first + group.num_rows
@@ -95,6 +103,6 @@ def check_pruning(file: Path) -> None:
 
 
 directory = Path(sys.argv[1])
-for name in ("empty", "odd", "random", "ordered"):
+for name in ("empty", "odd", "random", "ordered", "jumping"):
     check_rows(directory / f"{name}.parquet")
 check_pruning(directory / "ordered.parquet")
