@@ -60,6 +60,16 @@ func (q ManifestSearch) First(reached func(*engine.TierFile) bool) (before, foun
 	return before, found, nil
 }
 
+// Holding returns the entry of the file that an offset of a partition was put into. There is none for an offset that
+// was skipped, or whose entry is lost. before is the last one that ends at the offset or below, as in First.
+func (q ManifestSearch) Holding(partition int, offset uint64) (before, in *engine.TierFile, err error) {
+	before, in, err = q.First(func(f *engine.TierFile) bool { return f.Part(partition).End.Offset > offset })
+	if in.Part(partition).First > offset {
+		in = nil
+	}
+	return before, in, err
+}
+
 func (q ManifestSearch) isDropped(s record.Stream, number uint64) bool {
 	floor, kept := q.Engine.FloorOf(s)
 	return !kept || number < floor

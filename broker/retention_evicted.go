@@ -16,11 +16,6 @@ func findEvicted(e *engine.Engine, r Reader, s record.Stream, offset uint64) (in
 		return nil, m.Local[n]
 	}
 	// An entry that cannot be read must not stop a deletion, and a lower mark only leaves more to be counted.
-	before, in, _ := ManifestSearch{Manifest: m, Log: r, Engine: e}.First(func(f *engine.TierFile) bool {
-		return f.Part(n).End.Offset > offset
-	})
-	if in.Part(n).First > offset {
-		in = nil
-	}
+	before, in, _ := ManifestSearch{Manifest: m, Log: r, Engine: e}.Holding(n, offset)
 	return in, before.Part(n).End.Mark
 }

@@ -50,18 +50,21 @@ func (es entries) firstIn(first, next uint64) (found *engine.TierFile, err error
 // search returns the first entry that is reached, or nil. See broker.ManifestSearch.
 func (es entries) search(reached func(*engine.TierFile) bool) (found *engine.TierFile, _ error) {
 	err := es.call.Offload(func(r broker.Reader) (err error) {
-		_, found, err = broker.ManifestSearch{Manifest: es.manifest, Log: r, Engine: es.call.Engine}.First(reached)
+		_, found, err = es.searchWith(r).First(reached)
 		return err
 	})
 	return found, err
 }
 
-// find returns the entry of the file that an offset of a partition was put into, or nil. There is none for an offset
-// that was skipped, or whose entry is lost.
-func (es entries) find(partition int, offset uint64) (*engine.TierFile, error) {
-	f, err := es.search(func(f *engine.TierFile) bool { return f.Part(partition).End.Offset > offset })
-	if f == nil || f.Parts[partition].First > offset {
-		return nil, err
-	}
-	return f, nil
+// find returns the entry of the file that an offset of a partition was put into, or nil.
+func (es entries) find(partition int, offset uint64) (in *engine.TierFile, _ error) {
+	err := es.call.Offload(func(r broker.Reader) (err error) {
+		_, in, err = es.searchWith(r).Holding(partition, offset)
+		return err
+	})
+	return in, err
+}
+
+func (es entries) searchWith(r broker.Reader) broker.ManifestSearch {
+	return broker.ManifestSearch{Manifest: es.manifest, Log: r, Engine: es.call.Engine}
 }
