@@ -89,7 +89,7 @@ type Engine struct {
 	conflicts   conflicts
 	holds       holds
 	pins        pins
-	gaps        map[record.Stream][]Gap // constant while loops run
+	gaps        gapTable
 
 	deletions atomic.Uint64 // topics deleted since the start; the shards see that they have something to give up
 	freed     atomic.Uint64 // bytes of messages that ceased to be kept since the start

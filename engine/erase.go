@@ -24,7 +24,7 @@ func (e *Engine) Obsolete(sec *record.Section, groups map[string]bool) bool {
 		return len(sec.Body) > retentionBytes && e.PolicyOfGlob(string(sec.Body[retentionBytes:])) == Policy{}
 	case record.SectionTopicDelete, record.SectionTopicGrow, record.SectionFloor,
 		record.SectionBoot, record.SectionPipelineDelete, record.SectionProducer, record.SectionForgetKeys,
-		record.SectionCompaction, record.SectionJournaledStep:
+		record.SectionCompaction, record.SectionJournaledStep, record.SectionGap:
 		return false // only numbers
 	case record.SectionTierRule:
 		d := codec.NewReader(sec.Body)

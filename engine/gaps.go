@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
-	"maps"
 	"slices"
 	"sort"
+	"sync"
 
 	"ayder/internal/codec"
 	"ayder/internal/record"
@@ -14,7 +14,7 @@ import (
 
 var gapKind = stateKind{
 	name:        "gaps",
-	sections:    noSections,
+	sections:    []handler{inPartition(record.SectionGap, (*Partition).applyGap, (*Salvager).prepareOffset)},
 	rollback:    nothingInFlight,
 	dropDeleted: nothingToDrop,
 	checkpoint:  &extension{gapsTag, captureGaps, restoreGaps},
@@ -24,14 +24,26 @@ var gapKind = stateKind{
 
 const gapsTag = 7
 
-// Gap is the range of offsets from First up to but not including Next whose messages a repair has discarded. Readers
-// skip them; any other missing message is damage. Only a Salvager creates gaps, so they never change while a server
-// runs, and a log that was never cut has none.
+// Gap is the range of offsets from First up to but not including Next whose messages are lost: a repair has discarded
+// them, or they were given up with their tiered file. Readers skip them; any other missing message is damage.
 type Gap struct{ First, Next uint64 }
+
+// gapTable has a []Gap for each record.Stream that has any. Only the stream's shard changes that, by replacing it.
+type gapTable struct{ sync.Map }
+
+func (t *gapTable) of(s record.Stream) []Gap {
+	stored, _ := t.Load(s)
+	all, _ := stored.([]Gap)
+	return all
+}
+
+func (t *gapTable) streams(yield func(record.Stream) bool) {
+	t.Range(func(s, _ any) bool { return yield(s.(record.Stream)) })
+}
 
 // Gaps returns the gaps of a stream that end above offset, in order. Any goroutine may ask.
 func (e *Engine) Gaps(s record.Stream, offset uint64) []Gap {
-	all := e.gaps[s]
+	all := e.gaps.of(s)
 	return all[sort.Search(len(all), func(i int) bool { return all[i].Next > offset }):]
 }
 
@@ -47,27 +59,53 @@ func (e *Engine) SkipGaps(s record.Stream, offset uint64) uint64 {
 }
 
 func (e *Engine) addGap(s record.Stream, g Gap) {
-	if e.gaps == nil {
-		e.gaps = make(map[record.Stream][]Gap)
-	}
-	e.gaps[s] = slices.Insert(e.gaps[s], len(e.gaps[s])-len(e.Gaps(s, g.First)), g)
+	all := e.gaps.of(s)
+	e.gaps.Store(s, slices.Insert(slices.Clip(all), len(all)-len(e.Gaps(s, g.First)), g))
 }
 
-// captureGaps leaves out the gaps that floors have passed.
+// OutsideGaps lists the parts of a range of a stream that are in no gap. Any goroutine may ask.
+func (e *Engine) OutsideGaps(s record.Stream, r Range) []Range { return e.except(s, r, nil) }
+
+// GiveUp adds a command to b that makes a gap of messages which the partition has had. Repeating it does no harm. As
+// with a floor, MarkStarts must precede it. It returns ErrOffsetAbove if the gap ends above Next.
+func (p *Partition) GiveUp(b *record.Batch, g Gap) error {
+	p.owner.mustOwnSealed(p)
+	if g.Next > p.Next() {
+		return ErrOffsetAbove
+	}
+	b.AppendCommand(record.SectionGap, p.stream, g.Next, binary.LittleEndian.AppendUint64(nil, g.First))
+	return nil
+}
+
+func (p *Partition) applyGap(sec section) error {
+	if len(sec.Body) != 8 {
+		return fmt.Errorf("gap with a body of %d bytes: %w", len(sec.Body), record.ErrMalformed)
+	}
+	if p.rocket != nil || sec.Base > p.Next() {
+		return fmt.Errorf("gap up to offset %d, of %d messages: %w", sec.Base, p.Next(), ErrDiverged)
+	}
+	for _, r := range p.owner.engine.OutsideGaps(p.stream, Range{binary.LittleEndian.Uint64(sec.Body), sec.Base}) {
+		p.loseToGap(Gap(r), sec.timeMs)
+	}
+	return nil
+}
+
+// captureGaps leaves out the gaps below what is needed.
 //
 //	extension 7  gaps u32 | × ( topic u32 | partition u32 | first u64 | next u64 ), by stream and offset
 func captureGaps(c *Capture) encoder {
 	le := binary.LittleEndian
 	var body []byte
 	count := uint32(0)
-	for _, s := range slices.SortedFunc(maps.Keys(c.engine.gaps), func(a, b record.Stream) int {
+	for _, s := range slices.SortedFunc(c.engine.gaps.streams, func(a, b record.Stream) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	}) {
 		p := c.engine.catalogue.partition(s)
 		if p == nil || !c.includes(p.owner) {
 			continue
 		}
-		for _, g := range c.engine.Gaps(s, p.Floor()) {
+		needed, _ := c.engine.NeededFrom(s)
+		for _, g := range c.engine.Gaps(s, needed) {
 			body = le.AppendUint32(le.AppendUint32(body, s.Topic), s.Partition)
 			body = le.AppendUint64(le.AppendUint64(body, g.First), g.Next)
 			count++

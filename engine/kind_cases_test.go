@@ -40,6 +40,10 @@ func onT(change func(*Shard, *record.Batch, *Partition)) func(*world) {
 	}
 }
 
+func giveUp(g Gap) func(*world) {
+	return onT(func(_ *Shard, b *record.Batch, p *Partition) { p.GiveUp(b, g) })
+}
+
 func createTopic(spec TopicSpec) func(*world) {
 	return func(w *world) { w.catalogue().CreateTopic(w.open[CatalogueShard], spec) }
 }
@@ -301,7 +305,7 @@ var kindCases = map[*stateKind]kindCase{
 		cut:  []string{lostMessages},
 	},
 	&gapKind: {
-		steps: []func(*world){func(w *world) { w.e.gaps = map[record.Stream][]Gap{{Topic: 1}: {{0, 1}}} }},
+		steps: []func(*world){giveUp(Gap{0, 1}), giveUp(Gap{0, 1})},
 		show:  func(e *Engine) any { return e.Gaps(record.Stream{Topic: 1}, 0) },
 		live:  bothMessages,
 	},

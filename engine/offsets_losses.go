@@ -143,7 +143,7 @@ func (p *Partition) beforeOffset(g *group, sec *section) {
 	if l := p.index; l != nil && sec.Base < l.lowestCommit {
 		l.lowestCommit = sec.Base
 	}
-	if p.rocket != nil || (g.applied && g.committed >= p.Floor() && p.owner.engine.gaps[p.stream] == nil) {
+	if p.rocket != nil || (g.applied && g.committed >= p.Floor() && p.owner.engine.gaps.of(p.stream) == nil) {
 		return
 	}
 	group, from := string(sec.Body), g.committed
@@ -204,7 +204,7 @@ func (p *Partition) overtake(to, timeMs uint64) {
 	}
 	for _, group := range slices.Sorted(maps.Keys(passed)) {
 		from := max(passed[group], floor)
-		gaps := p.inGaps(from, to) // the repair has counted them, or the group came after it
+		gaps := p.inGaps(from, to) // loseToGap has counted them, or the group came after it
 		if passed[group] >= floor && gaps < to-from {
 			p.addLoss(group, -int64(gaps), timeMs)
 		} else if gaps > 0 {
@@ -223,21 +223,26 @@ func (p *Partition) EachStart(visit func(group string, offset uint64)) {
 	}
 }
 
-// loseToGap makes a gap, and counts it for the groups that had yet to read it.
+// loseToGap is the partition's, after what MarkStarts would do.
 func (v *Salvager) loseToGap(p *Partition, g Gap) {
-	v.addGap(p.stream, g)
 	for _, group := range v.MayLackOffsets(v.TopicByID(p.stream.Topic)) {
 		if _, reads := p.ReadsFrom(group); !reads {
 			p.putWriter(Writer{startWriter + group, strconv.FormatUint(p.Floor(), 10), p.owner.timeMs})
 		}
 	}
+	p.loseToGap(g, p.owner.timeMs)
+}
+
+// loseToGap makes a gap, and counts it for the groups that had yet to read it. What is below the floor counts already.
+func (p *Partition) loseToGap(g Gap, timeMs uint64) {
+	p.owner.engine.addGap(p.stream, g)
 	offsets := map[string]uint64{}
 	note := func(group string, offset uint64) { offsets[group] = offset }
 	p.EachGroup(note)
 	p.EachStart(note)
 	for _, group := range slices.Sorted(maps.Keys(offsets)) {
-		if from := max(offsets[group], g.First); from < g.Next {
-			p.addLoss(group, int64(g.Next-from), p.owner.timeMs)
+		if from := max(offsets[group], g.First, p.Floor()); from < g.Next {
+			p.addLoss(group, int64(g.Next-from), timeMs)
 		}
 	}
 }

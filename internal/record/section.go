@@ -53,6 +53,7 @@ const (
 
 	SectionTierRule SectionType = 46 // the tiering of a topic or a pattern is set or removed
 	SectionManifest SectionType = 47 // the manifest of a topic's tiered files has another head, or is dropped
+	SectionGap      SectionType = 48 // messages of a partition are given up
 )
 
 // Types 11 to 13 are unused. The key-value store writes ordinary records, to topic 0.
