@@ -51,7 +51,7 @@ func (r *runner) listIfDue(t *topic, m *engine.Manifest) error {
 	}
 	due := r.period(every) > max(t.listedAt, r.beganAt)/uint64(every.Milliseconds())
 	due = due || (t.listedAt == 0 && m.First < m.Evicted)
-	if due || known.resumed || known.folder.hasDeletedLost(r.engine, m.Topic) {
+	if due || known.resumed || known.replaced > 0 || known.folder.hasDeletedLost(r.engine, m.Topic) {
 		return r.list(t, m)
 	}
 	return nil
@@ -97,6 +97,7 @@ func (r *runner) list(t *topic, m *engine.Manifest) error {
 			found.paused = ""
 		}
 		f.folder, f.resumed = found, f.resumed && !was.resumed
+		f.replaced -= was.replaced
 	})
 	r.logSurvey(m, found)
 	return l.showMembers()

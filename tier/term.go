@@ -34,6 +34,8 @@ type term struct {
 	refusal    atomic.Pointer[string] // why the watcher's last look could not make a manifest, or nil
 	topicBytes atomic.Int64           // the watcher's estimate of topics
 
+	givingUp sync.Mutex // is held by the one call of GiveUp that may have a file in memory
+
 	mu     sync.Mutex
 	topics map[uint32]*topic // of those that have a manifest
 }
@@ -69,6 +71,7 @@ type facts struct {
 	held     string // why the last eviction could not be made
 	encoding bool   // messages that retention deletes now may be in the file already
 	resumed  bool   // since the last listing
+	replaced uint64 // files that GiveUp has written since the last listing began
 
 	// Of term.erasures: those that the runner is done with, and those that had been asked for before its last turn.
 	erasures, erasureTried uint64
