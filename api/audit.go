@@ -113,6 +113,12 @@ func (a *auditedCall) learn(settings []audit.Field, before audit.RestorePoint) {
 	a.Before = cmp.Or(a.Before, before)
 }
 
+func (a *auditedCall) learnEffects(effects []audit.Field) {
+	if a != nil {
+		a.Names = append(a.Names, effects...)
+	}
+}
+
 // parked and committed are learn for a write of the hot lane.
 func (a *auditedCall) parked(b *record.Batch) { a.Before = broker.RestorePointOf(b) }
 

@@ -68,7 +68,7 @@ func TestAuthOfEveryRoute(t *testing.T) {
 			}
 			if role&r.role == r.role {
 				body := f.prepare(r, body)
-				if status, text, _ := f.raw(method, path, body, "Authorization", header); status != 200 {
+				if status, text, _ := f.raw(method, path, body, "Authorization", header); status != goodStatus(r) {
 					t.Errorf("%s with %q: %d %s", what, header, status, text)
 				}
 				again()

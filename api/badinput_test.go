@@ -175,6 +175,18 @@ var goodBodies = map[string]string{
 	"/broker/topics/{topic}/link-read":  `{}`,
 	"/broker/topics/{topic}/link-open":  `{"link":"l","history":"h","partitions":1}`,
 	"/broker/topics/{topic}/link-write": `{"sender":{"link":"l","history":"h","partitions":1}}`,
+
+	giveUpPath: `{"file":"f"}`,
+}
+
+const giveUpPath = "/broker/topics/{topic}/tier/give-up"
+
+// goodStatus is what a route answers to its good body. No fixture has a lost file.
+func goodStatus(r *route) int {
+	if r.path == giveUpPath {
+		return 409
+	}
+	return 200
 }
 
 // pathOf fills in a route's variables.
@@ -276,7 +288,7 @@ func TestEveryRouteWorksAsTheTestsCallIt(t *testing.T) {
 	f := everyRouteFixture(t)
 	eachRoute(func(r *route, path, body string) {
 		path = withQueryOf(r, path)
-		if status, text, _ := f.raw(r.method.String(), path, f.prepare(r, body)); status != 200 {
+		if status, text, _ := f.raw(r.method.String(), path, f.prepare(r, body)); status != goodStatus(r) {
 			t.Errorf("%s %s: %d %s", r.method, path, status, text)
 		}
 	})

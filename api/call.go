@@ -96,6 +96,7 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 			c.x.noteTopic()
 			c.x.audit.learn(settings, r.RestorePoint())
 			c.x.learnDefinition(r.Statement)
+			c.x.audit.learnEffects(r.Effects)
 			c.lingerNs = r.LingerNs
 			c.finish(l, &response, r.CommitNs, err)
 		})

@@ -207,6 +207,7 @@ func runnerRoutes() []route {
 			topicOrPattern, global),
 		offLoop("POST /broker/topics/{topic}/tier/prune", plain.PruneTier, admin, leader, noParams,
 			topicOrPattern, global),
+		offLoop("POST /broker/topics/{topic}/tier/give-up", plain.GiveUpTierFile, admin, leader, noParams, global),
 		spanning("GET /broker/edges", plain.ListEdges, read, coordinated, accepts(pLimit, pAfter, pSort, pSearch),
 			"topic", "name", "direction"),
 		offLoop("DELETE /broker/topics/{topic}/edges", plain.ForgetEdge, admin, leader, accepts(pName)),

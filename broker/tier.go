@@ -1,9 +1,13 @@
 package broker
 
 import (
+	"slices"
+
 	"ayder/aof"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/record"
+	"ayder/raftlog"
 )
 
 // ErrManifestChanged says that another change of the manifest came first.
@@ -78,6 +82,38 @@ func (c *Call) PutManifest(
 		return nil, err
 	}
 	return head, nil
+}
+
+// GiveUp makes gaps of evicted messages, which are listed by partition, and logs that with attrs. After an error some
+// partitions may be done. It works on a full disk.
+func (c *Call) GiveUp(t *engine.Topic, lost [][]engine.Range, attrs ...any) error {
+	if err := c.broker.Require(raftlog.VersionGaps); err != nil {
+		return err
+	}
+	partitions := slices.DeleteFunc(PartitionsOf(t)[:len(lost)], func(p *engine.Partition) bool {
+		return len(lost[p.Stream().Partition]) == 0
+	})
+	put := func(l *Loop, p *engine.Partition) (*record.Batch, int, error) {
+		ranges := lost[p.Stream().Partition]
+		size, marks := len(ranges)*commandBytes, l.engine.IsRead(t) && l.broker.MayGrow() == nil
+		if marks {
+			size += engine.StartsBytesMax
+		}
+		open, err := l.batches.batchFor(aof.NoWrites, size)
+		if err != nil {
+			return nil, 0, err
+		}
+		if marks {
+			l.shard.Floors().MarkStarts(open.batch, t, p)
+		}
+		for i := 0; i < len(ranges) && err == nil; i++ {
+			err = p.GiveUp(open.batch, engine.Gap(ranges[i]))
+		}
+		return open.batch, len(ranges), err
+	}
+	return c.destroy("given up messages", func() (bool, error) {
+		return len(partitions) > 0, c.writeEach(slices.Values(partitions), put)
+	}, attrs...)
 }
 
 // Branch names the log's history since the last restore or cut, or is "" before the first epoch. A leader knows it even

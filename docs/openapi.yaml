@@ -2668,6 +2668,39 @@ paths:
           content: {application/json: {schema: {type: object, required: [ok, deleted], properties: {ok: {type: boolean, x-const: true}, deleted: {type: array, items: {type: string}, description: the names of the files}, warning: {type: string, description: they may have been another server's only copy}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
+  /broker/topics/{topic}/tier/give-up:
+    post:
+      operationId: giveUpTierFile
+      tags: [topics]
+      summary: Give up the messages of a lost file, so that readers pass them
+      description: |
+        The file must be the only copy of its messages. The leader reads it, and what is missing or damaged becomes a gap for good, which readers
+        are told of as `repaired`. It then replaces the file by one with the messages that it could read. The token must have no prefix.
+        A file that is intact, archived or not evicted gets 409 `tier_conflict`, and so does a name that the topic does not have, or a paused topic.
+        If the store fails, it gets 503 `tier_unavailable`, and is safe to repeat. Until all nodes run 0.9.0, it gets 503 `not_upgraded`.
+      x-role: admin
+      parameters:
+        - $ref: '#/components/parameters/topic'
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, additionalProperties: false, required: [file], properties: {file: {type: string, description: 'its name in the status, with or without the folder'}}}}}
+      responses:
+        '200':
+          description: Given up
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [ok, file, problem, messages, kept_messages, offsets]
+                properties:
+                  ok: {type: boolean, x-const: true}
+                  file: {type: string}
+                  problem: {enum: [missing, damaged]}
+                  messages: {type: integer, format: int64, description: that this call has given up}
+                  kept_messages: {type: integer, format: int64, description: that the new file has}
+                  offsets: {type: array, description: the new gaps, items: {type: object, required: [partition, first_offset, next_offset], properties: {partition: {type: integer, format: int64}, first_offset: {type: integer, format: int64}, next_offset: {type: integer, format: int64}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
   /broker/delete-before:
     post:
       operationId: deleteBefore
@@ -5624,7 +5657,7 @@ components:
         ok: {type: boolean, x-const: true}
         node_id: {type: string}
         cluster_id: {type: string, description: absent until the node has founded or joined a cluster}
-        cluster_version: {type: string, description: 'the version of the node protocol that all members speak, such as `1.13`. A node that speaks less is refused'}
+        cluster_version: {type: string, description: 'the version of the node protocol that all members speak, such as `1.14`. A node that speaks less is refused'}
         role: {enum: [leader, follower, candidate, learner]}
         role_code: {type: integer, format: int64, minimum: 0, maximum: 3}
         term: {type: integer, format: int64}

@@ -2,6 +2,8 @@ package kafka_test
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -237,4 +239,28 @@ func TestEvictedBatchesKeepTheirEpochsAndDuplicates(t *testing.T) {
 	want(t, "the epochs", batchesOf(t, p.fetch("t", 0, 0).RecordBatches),
 		fmt.Sprint([]int32{0, first, 20, second, 40, p.leaderEpoch()}))
 	p.wantEpochEnd("an evicted epoch", first, first, 20)
+}
+
+func TestAFetchPassesAFileThatIsGivenUp(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	o := servertest.Options{Args: []string{"--tier-to", dir}}
+	addr := listen(t, &o.Args, "--kafka-listen")
+	s := servertest.Start(t, o)
+	c := s.Connect(t)
+	for _, value := range []string{"lost", "kept"} {
+		c.MustProduce(t, "t", 0, []byte(value))
+		s.Evict(t, "t")
+	}
+	files, _ := filepath.Glob(dir + "/t/*/*/*.parquet")
+	testkit.Must(t, os.Remove(files[0]))
+	p := dial(t, addr)
+	fetch := func() kmsg.FetchResponseTopicPartition {
+		return ask[*kmsg.FetchResponse](p, fetching("t", 0, 0, 60_000)).Topics[0].Partitions[0]
+	}
+	testkit.Eventually(t, "a fetch fails", func() bool { return fetch().ErrorCode != 0 })
+	c.MustDo(t, "POST", "/broker/topics/t/tier/give-up", fmt.Sprintf(`{"file":%q}`, files[0]))
+	testkit.Eventually(t, "a fetch passes the gap", func() bool {
+		return strings.Contains(string(fetch().RecordBatches), "kept")
+	})
 }

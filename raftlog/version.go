@@ -20,6 +20,9 @@ const (
 	OldestVersion Version = transport.OldestMinor
 	// NewestVersion is this program's.
 	NewestVersion Version = transport.VersionMinor
+
+	// VersionGaps has the command that gives messages up.
+	VersionGaps Version = 14
 )
 
 // String returns major.minor.

@@ -17,6 +17,7 @@ import (
 	"ayder/api/routing"
 	"ayder/api/wire"
 	"ayder/broker"
+	"ayder/internal/audit"
 	"ayder/internal/budget"
 	"ayder/internal/health"
 	"ayder/internal/metrics"
@@ -83,6 +84,8 @@ type Request struct {
 	Body  []byte
 
 	Statement *Statement // in Body: given for the call of SQL, and set by those that define a pipeline
+
+	Effects []audit.Field // for the audit line: what the call has done, where its body does not say that
 
 	Accept, AcceptEncoding, IfNoneMatch []byte
 

@@ -12,11 +12,12 @@ import (
 	"ayder/tier"
 )
 
-const (
-	adviceTierFailing = "remove the cause; the leader tries again by itself, but retention does not wait for it"
-	adviceTierDamage  = "put the file back, from the bucket's older versions or its archive; if it is gone for good, " +
-		"move readers past these offsets (ayder group reset), or delete up to them (ayder topic delete-before)"
-)
+const adviceTierFailing = "remove the cause; the leader tries again by itself, but retention does not wait for it"
+
+func adviceTierDamage(topic, file string) string {
+	return "put the file back, from the bucket's older versions or its archive; if it is gone for good, " +
+		"let readers pass its messages: ayder topic tier " + topic + " --give-up " + file
+}
 
 // addTiers reports a cause that all topics share only once. A tenant sees it in each of its own topics instead.
 func (r *Request) addTiers(l *health.List) {
@@ -85,15 +86,19 @@ func (r *Request) addDamagedReads(l *health.List, topics []tier.Status) {
 		}
 	}
 	for _, d := range r.tierReads().Damaged {
-		t := r.Server.Broker.Engine().TopicByID(d.Topic)
+		e := r.Server.Broker.Engine()
+		t := e.TopicByID(d.Topic)
 		if t == nil || !r.CanAccess(t.Name()) || reported[t.Name()] {
+			continue
+		}
+		if e.SkipGaps(t.Partition(d.Partition).Stream(), d.Next-1) >= d.Next { // it has been given up
 			continue
 		}
 		reported[t.Name()] = true
 		offsets := tier.OffsetRange{Partition: d.Partition, FirstOffset: d.First, NextOffset: d.Next}
 		addTierProblem(l, health.TierDamage, &tier.Status{Topic: t.Name()},
 			fmt.Sprintf("has evicted messages that cannot be read: %v, in %s: %s", offsets, d.Name, d.Reason),
-			adviceTierDamage)
+			adviceTierDamage(t.Name(), d.Name))
 	}
 }
 
@@ -176,7 +181,7 @@ func addTierLosses(l *health.List, s *tier.Status, nowMs uint64) {
 
 func addTierFiles(l *health.List, s *tier.Status) {
 	if s.LostFiles > 0 && len(s.Missing) > 0 { // the lost ones come first
-		advice := adviceTierDamage
+		advice := adviceTierDamage(s.Topic, s.Missing[0].Name)
 		if s.State == tier.StatePaused {
 			advice = "first check that --tier-to is where they were uploaded; if so, " + advice
 		}

@@ -22,9 +22,9 @@ const depthMax = 3 // of the members that are shown, as in query.source.topic
 // shown are the members whose strings and objects are names or settings. The others are hidden, so that a new secret is
 // safe without a change here.
 var shown = strings.Fields(`
-	advertise_addr compaction compatibility content_type cron dead_letter_topic default_retention from group http_addr
-	https_addr into join left link mode name node_id open_windows pattern pull push query queue queue_settings remote
-	retain right settings skip_if_busy source start step to topic topic_field type window zone`)
+	advertise_addr compaction compatibility content_type cron dead_letter_topic default_retention file from group
+	http_addr https_addr into join left link mode name node_id open_windows pattern pull push query queue queue_settings
+	remote retain right settings skip_if_busy source start step to topic topic_field type window zone`)
 
 // Settings returns the members of a JSON body, without those that may hold a secret or a message.
 func Settings(body []byte) []Field {

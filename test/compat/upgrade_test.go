@@ -2,6 +2,8 @@ package compat
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -12,9 +14,9 @@ import (
 	"ayder/test/testkit/tenant"
 )
 
-// A cluster is upgraded node by node under load and with pipelines of every kind, and taken back again. In every
-// mixture each node leads once, the status finds nothing wrong, and a killed leader is replaced. Nothing is lost, and
-// each row comes once. For a longer run:
+// A cluster is upgraded node by node under load and with pipelines of every kind. It is taken back node by node before
+// its version has risen, and all at once afterwards. In every mixture each node leads once, the status finds nothing
+// wrong, and a killed leader is replaced. Nothing is lost, and each row comes once. For a longer run:
 //
 //	AYDER_TEST_ALL=1 go test ./test/compat -run TestOldReleaseIsUpgradedNodeByNode -count 20 -timeout 1h
 func TestOldReleaseIsUpgradedNodeByNode(t *testing.T) {
@@ -22,14 +24,20 @@ func TestOldReleaseIsUpgradedNodeByNode(t *testing.T) {
 	t.Parallel()
 	c := cluster.Run(t, 3, proc.Options{Bin: older, Args: []string{cluster.IgnorePriorities}})
 	load, pipelines := c.Load("upgrade", 4), beginEveryState(t, c, 1)
-	for _, bin := range []string{newer, older} {
-		for _, n := range c.Nodes {
-			replaceProgram(t, c, n, bin, func() {
-				load.More(10)
-				pipelines.feed(1)
-			})
+	work := func() {
+		load.More(10)
+		pipelines.feed(1)
+	}
+	replace := func(bin string, nodes []*cluster.Node) {
+		for _, n := range nodes {
+			replaceProgram(t, c, n, bin, work)
 		}
 	}
+	replace(newer, c.Nodes[:2])
+	replace(older, c.Nodes[:2])
+	replace(newer, c.Nodes)
+	upgradeAll(c, older)
+	work()
 	load.Stop()
 	pipelines.verify()
 }
@@ -140,6 +148,38 @@ func TestEveryFeatureWorksWithANodeDownAfterTheUpgradeOfAnOldRelease(t *testing.
 	last := c.Produce("t", 0, []byte("{}"))
 	c.Start(c.Nodes[2])
 	c.Holds(c.Nodes[2], "t", 0, int(last.Offset)+1) // so it has applied all of the above
+}
+
+// The last release could not apply the gap.
+func TestAFileIsGivenUpOnlyAfterTheUpgradeOfAnOldRelease(t *testing.T) {
+	older, newer := newest.Binary(t), proc.Binary(t)
+	t.Parallel()
+	store := t.TempDir()
+	c := cluster.Run(t, 3, proc.Options{Bin: older, Args: []string{cluster.IgnorePriorities, "--tier-to", store}})
+	for offset := 1; offset <= 2; offset++ {
+		c.Produce("t", 0, []byte("v"))
+		c.MustDo("PUT", "/broker/topics/t/tier", `{"local_bytes":1}`)
+		testkit.Eventually(t, "an eviction", func() bool {
+			status := c.Do("GET", "/broker/topics/t/tier", nil).Body
+			return strings.Contains(string(status), fmt.Sprint(`"local_offset":`, offset))
+		})
+	}
+	files, _ := filepath.Glob(store + "/t/*/*/*.parquet")
+	testkit.Must(t, os.Remove(files[0]))
+	body := fmt.Appendf(nil, `{"file":%q}`, files[0])
+	giveUp := func(want string) {
+		testkit.Eventually(t, want, func() bool {
+			r, _ := c.Ask(c.Leader(), "POST", "/broker/topics/t/tier/give-up", body)
+			return strings.Contains(string(r.Body), want)
+		})
+	}
+	crashInto(c, c.Nodes[0], newer)
+	c.Lead(c.Nodes[0])
+	giveUp("not_upgraded")
+	for _, n := range c.Nodes[1:] {
+		crashInto(c, n, newer)
+	}
+	giveUp(`"messages":1`)
 }
 
 // A node of the release before the last could not apply the log.

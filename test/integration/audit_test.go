@@ -21,6 +21,7 @@ var (
 		POST /broker/topics/{topic}/compaction, POST /broker/topics/{topic}/move, DELETE /broker/topics/{topic}/writers,
 		POST /broker/delete-topics, PUT /broker/topics/{topic}/tier, DELETE /broker/topics/{topic}/tier,
 		POST /broker/topics/{topic}/tier/resume, POST /broker/topics/{topic}/tier/prune,
+		POST /broker/topics/{topic}/tier/give-up,
 		POST /broker/delete-before, POST /broker/retention, DELETE /broker/groups/{group},
 		POST /broker/groups/{group}/reset, POST /broker/pipelines, DELETE /broker/pipelines/{pipeline},
 		PUT /broker/pipelines/{pipeline}, POST /broker/pipelines/{pipeline}/pause,

@@ -34,6 +34,7 @@ const (
 	filtering                          // a foreign name is not refused, but matches nothing
 	emptyRefusal                       // without the role the answer is empty
 	clustered                          // 404 and 409 count as served: they speak of the cluster's members
+	needsLoss                          // 409 counts as served: no file is lost
 	makesQueue                         // a missing queue group is created before the receipt is found stale
 	endless                            // the answer is a stream of events
 	anyNode                            // Kafka's clients send it to followers too
@@ -94,6 +95,7 @@ var httpRights = []expectation{
 	route("admin", `DELETE /broker/topics/{topic}/tier`),
 	route("admin", `POST /broker/topics/{topic}/tier/resume`, wholeServer),
 	route("admin", `POST /broker/topics/{topic}/tier/prune`, wholeServer),
+	route("admin", `POST /broker/topics/{topic}/tier/give-up {"file":"f"}`, wholeServer, needsLoss),
 	route("read", `GET /broker/tiers`),
 	route("write", `GET /broker/topics/{topic}/writers`),
 	route("write", `DELETE /broker/topics/{topic}/writers?name=w`),

@@ -637,7 +637,8 @@ func (w *walk) sendHTTP(at ports, token string, e expectation, n names) answer {
 	}
 	a.text = passing.ReplaceAllString(a.all, "")
 	switch {
-	case r.Status < 400 || (e.is(clustered) && (r.Status == 404 || r.Status == 409)):
+	case r.Status < 400 || (e.is(clustered) && (r.Status == 404 || r.Status == 409)),
+		e.is(needsLoss) && r.Status == 409:
 		a.outcome = served
 	case (r.Status == 401 && token == nobody) || (r.Status == 403 && token != nobody):
 		a.outcome = denied

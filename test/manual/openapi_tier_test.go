@@ -1,6 +1,7 @@
 package manual
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 
@@ -51,7 +52,7 @@ func (d *documentTest) tiers() {
 	d.eviction()
 }
 
-// eviction leaves a topic with an evicted message, for the backup's list.
+// eviction leaves a topic with an evicted message, for the backup's list, and gives up another.
 func (d *documentTest) eviction() {
 	const path = "/broker/topics/evicted"
 	d.call(documentCall{200, "POST", path + "/produce?partition=0", "v", ""})
@@ -64,4 +65,21 @@ func (d *documentTest) eviction() {
 	d.call(documentCall{200, "GET", path, "", ""})
 	d.call(documentCall{200, "GET", "/broker/topics", "", ""})
 	d.call(documentCall{409, "DELETE", path + "/tier", "", ""})
+
+	d.call(documentCall{200, "POST", path + "/produce?partition=0", "lost", ""})
+	var status struct {
+		Location   string
+		Partitions []struct {
+			Local uint64 `json:"local_offset"`
+		}
+	}
+	testkit.Eventually(d, "another eviction", func() bool {
+		r := d.send("GET", path+"/tier", "", "")
+		return r.JSON(&status) == nil && status.Partitions[0].Local == 2
+	})
+	files, _ := filepath.Glob(status.Location + "/*/*.parquet")
+	body := fmt.Sprintf(`{"file":%q}`, files[1])
+	d.call(documentCall{409, "POST", path + "/tier/give-up", body, ""})
+	testkit.Must(d, os.Remove(files[1]))
+	d.call(documentCall{200, "POST", path + "/tier/give-up", body, ""})
 }

@@ -1,9 +1,13 @@
 package console_test
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
+	"time"
 
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 func TestTieringInTheConsole(t *testing.T) {
@@ -40,4 +44,10 @@ func TestTieringInTheConsole(t *testing.T) {
 	p.press("Change tiering")
 	p.sees("must stay tiered")
 	p.mustBeClean()
+
+	files, _ := filepath.Glob(dir + "/orders/*/*/*.parquet")
+	testkit.Must(t, os.Remove(files[0]))
+	s.Pass(25 * time.Hour)
+	p.open(s.Addr, "dev", "#/topics/orders")
+	p.sees("gone for good: ayder topic tier orders --give-up day=")
 }

@@ -23,6 +23,10 @@ the bucket, which then has their only copy. Backups do not hold them, and from t
 on, the topic's tiering cannot be turned off. A setting that you leave out keeps its value.
 
 After a restore, use --resume only when the original server no longer runs.
+
+--give-up is for a file that was the only copy of its messages, and is missing or damaged for good.
+What cannot be read of it becomes a gap, which readers pass. The file is replaced by one with the
+rest. Putting the old file back does not undo that.
 `
 
 var tierViews = []view{
@@ -42,6 +46,7 @@ func topicTier(f *pflag.FlagSet) func(*session, []string) error {
 	status := f.Bool("status", false, "show the state, the lag and where the files are")
 	resume := f.Bool("resume", false, "write to the store again, after a restore or a change of the store")
 	prune := f.Bool("prune", false, "delete the files that --status calls unknown")
+	giveUp := f.String("give-up", "", "give up the messages of a lost `file`, as --status names it, for good")
 	listAll := listing{view: tierViews[0], whole: true}.build(f)
 	return func(s *session, args []string) error {
 		var given []string
@@ -54,7 +59,7 @@ func topicTier(f *pflag.FlagSet) func(*session, []string) error {
 		set("upload", "upload_ms", upload.Milliseconds())
 		set("local", "local_ms", local.Milliseconds())
 		set("local-bytes", "local_bytes", *localBytes)
-		for _, name := range []string{"off", "status", "resume", "prune", "all-clusters"} {
+		for _, name := range []string{"off", "status", "resume", "prune", "give-up", "all-clusters"} {
 			if flag := f.Lookup(name); flag.Changed && flag.Value.String() != "false" {
 				given = append(given, "--"+name)
 			}
@@ -81,6 +86,8 @@ func topicTier(f *pflag.FlagSet) func(*session, []string) error {
 			return s.repairTier(args[0], "/resume")
 		case *prune:
 			return s.repairTier(args[0], "/prune")
+		case f.Changed("give-up"):
+			return s.post(tierPath(args[0])+"/give-up", map[string]string{"file": *giveUp})
 		case len(given) == 0 && f.Changed("off"):
 			// --off=false is how a script says "on".
 		case len(given) == 0 && (f.Changed("status") || f.Changed("resume") || f.Changed("prune")):
@@ -209,6 +216,7 @@ func (s *session) showTier(name string) error {
 			fmt.Fprintf(s.Out, "    partition %d, offsets %d to %d\n", r.Partition, r.First, r.Next-1)
 		}
 	}
+	fact(t.LostFiles > 0, "Remedy", "put the only copies back, or use --give-up FILE for one that is gone for good")
 	fact(t.UnknownFiles > 0, "Unknown", "%d, which --prune deletes", t.UnknownFiles)
 	for _, name := range t.Unknown {
 		fmt.Fprintf(s.Out, "  %s\n", printable(name))

@@ -11,7 +11,7 @@ import (
 // restarting its nodes one at a time. docs/FORMAT.md says what each has added.
 const (
 	VersionMajor = 1
-	VersionMinor = 13
+	VersionMinor = 14
 	Version      = VersionMajor<<16 | VersionMinor
 )
 

@@ -16,6 +16,11 @@ export function localOf({ local_ms: ms, local_bytes: size }) {
   return limits.length ? `Uploaded messages are evicted once ${limits.join(', or ')}.` : 'No limit: nothing is evicted.';
 }
 
+// The lost files come first in the list.
+function remedyOf({ topic, missing: [first] = [] }) {
+  return first?.only_copy ? `. Put those back, or give up one that is gone for good: ayder topic tier ${topic} --give-up ${first.name}` : '';
+}
+
 // Tiering is a panel that is hidden while the topic is not tiered and has no files.
 export class Tiering {
   constructor() {
@@ -34,7 +39,7 @@ export class Tiering {
         Lag: t.lag_messages ? `${plural(t.lag_messages, 'message')}, the oldest for ${duration(t.lag_ms)}` : 'none',
         Files: `${count(t.files)}, with ${bytes(t.bytes)}`,
         Evicted: `${t.evicted_bytes ? `${bytes(t.evicted_bytes)} before compression, only in the store` : 'nothing'}${t.eviction_held ? `; held up: ${t.eviction_held}` : ''}`,
-        'Missing files': t.missing_files ? `${count(t.missing_files)}, with ${count(t.lost_files)} that the log cannot replace` : 'none',
+        'Missing files': t.missing_files ? `${count(t.missing_files)}, with ${count(t.lost_files)} that the log cannot replace${remedyOf(t)}` : 'none',
         'Last upload': t.last_upload_ms ? moment(t.last_upload_ms) : 'not known',
         'Deleted before their upload': plural(t.skipped_messages, 'message'),
         Location: t.location || (t.files ? 'shown only to an admin of the whole server' : 'not shown yet'),
