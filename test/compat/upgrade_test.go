@@ -72,14 +72,15 @@ func TestFilesTravelToAndFromAnOldRelease(t *testing.T) {
 	for name, bins := range map[string][2]string{"from": {older, newer}, "to": {newer, older}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			catchUpAcrossVersions(t, bins[0], bins[1])
+			catchUpAcrossVersions(t, older, bins[0], bins[1])
 		})
 	}
 }
 
-func catchUpAcrossVersions(t *testing.T, leaders, follower string) {
+func catchUpAcrossVersions(t *testing.T, older, leaders, follower string) {
 	c := cluster.Prepare(t, 3, proc.Options{Bin: leaders, Args: []string{cluster.IgnorePriorities}})
 	away := c.Nodes[2]
+	away.Options.Bin = older // or the cluster's version would rise
 	c.Start(c.Nodes...)
 	c.Lead(c.Nodes[0])
 	var want [][]byte
