@@ -26,24 +26,10 @@ func (a *Archive) nextStep(after *state, s step, inline []byte) (*stepObject, er
 	return &stepObject{summedStep{s, sum}, stepName(s.Seq), sealed}, nil
 }
 
-// putStep writes a step, or returns errChanged if another has its number. A request that has failed may have arrived,
-// or may still do so. So the caller repeats it with the same object, and with again, until it knows.
+// putStep writes a step, or returns errChanged if another has its number. See objstore.Claim for again.
 func (a *Archive) putStep(ctx context.Context, s *stepObject, again bool) error {
-	if again { // some stores refuse any second write of a name
-		if err := a.findStep(ctx, s); !errors.Is(err, objstore.ErrNotFound) {
-			return err
-		}
-	}
-	err := a.store.Put(ctx, s.name, s.sealed, true)
-	if errors.Is(err, objstore.ErrExists) { // perhaps by a try whose response was lost
-		return a.findStep(ctx, s)
-	}
-	return err
-}
-
-func (a *Archive) findStep(ctx context.Context, s *stepObject) error {
-	found, err := a.store.Get(ctx, s.name)
-	if errors.Is(err, objstore.ErrArchived) || (err == nil && !bytes.Equal(found, s.sealed)) {
+	err := objstore.Claim(ctx, a.store, s.name, s.sealed, again)
+	if errors.Is(err, objstore.ErrExists) {
 		return errChanged
 	}
 	return err

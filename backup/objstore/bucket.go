@@ -33,6 +33,7 @@ type bucket struct {
 
 	unconditional atomic.Bool // the server has refused If-None-Match as not implemented
 	firstVersion  atomic.Bool // the server knows only the first version of listings
+	versioned     atomic.Bool // an answer has named a version
 	answered      atomic.Bool // a request has succeeded, so the endpoint is right
 }
 
@@ -85,6 +86,9 @@ func openBucket(fsys aof.FS, l Location, transport http.RoundTripper) (_ *bucket
 
 func (b *bucket) key(name string) string { return path.Join(b.prefix, name) }
 
+// folderKey is what the keys in a folder begin with. It is "" for a whole bucket.
+func (b *bucket) folderKey(folder string) string { return strings.TrimPrefix(b.key(folder)+"/", "/") }
+
 // Put sends Content-MD5, the one checksum that every provider knows.
 func (b *bucket) Put(ctx context.Context, name string, data []byte, once bool) error {
 	sum := md5.Sum(data)
@@ -96,7 +100,7 @@ func (b *bucket) Put(ctx context.Context, name string, data []byte, once bool) e
 		header.Set("If-None-Match", "*")
 	}
 	_, err := b.do(ctx, request{
-		method: http.MethodPut, key: b.key(name), header: header, body: data, accepts: (*answer).isWriteResult,
+		method: http.MethodPut, key: b.key(name), header: header, body: data, accepts: b.acceptsWrite,
 	})
 	switch r := refusalIn(err); {
 	case once && r.status == http.StatusPreconditionFailed:
@@ -110,12 +114,15 @@ func (b *bucket) Put(ctx context.Context, name string, data []byte, once bool) e
 }
 
 func (b *bucket) Get(ctx context.Context, name string) ([]byte, error) {
-	data, err := b.do(ctx, request{method: http.MethodGet, key: b.key(name), accepts: (*answer).isObject})
+	data, err := b.do(ctx, request{method: http.MethodGet, key: b.key(name), accepts: func(a *answer) bool {
+		b.noteVersion(a)
+		return a.isObject()
+	}})
 	return data, b.explainMissing(ctx, name, err)
 }
 
 func (b *bucket) Delete(ctx context.Context, name string) error {
-	_, err := b.do(ctx, request{method: http.MethodDelete, key: b.key(name), accepts: (*answer).isWriteResult})
+	_, err := b.do(ctx, request{method: http.MethodDelete, key: b.key(name), accepts: b.acceptsWrite})
 	if err = b.explainMissing(ctx, name, err); errors.Is(err, ErrNotFound) { // some providers say so
 		return nil
 	}

@@ -104,6 +104,10 @@ func (d directory) Put(ctx context.Context, name string, data []byte, once bool)
 func (d directory) put(ctx context.Context, name string, data []byte, once bool) error {
 	path := d.path(name)
 	tmp := path + "." + rand.Text() + tmpSuffix // two servers may write the same object
+	// Other programs read such a folder whole, but for the names that begin with a dot.
+	if isNested(name) {
+		tmp = filepath.Join(filepath.Dir(tmp), "."+filepath.Base(tmp))
+	}
 	for try := 1; ; try++ {
 		err := d.makeFolder(name)
 		if err != nil {

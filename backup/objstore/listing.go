@@ -107,8 +107,8 @@ func (b *bucket) list(ctx context.Context, prefix, after string, pageSize int, v
 		}
 		for _, object := range p.Contents {
 			key := object.Key
-			if plain, err := url.QueryUnescape(key); err == nil && p.EncodingType == "url" {
-				key = plain
+			if p.EncodingType == "url" {
+				key = unescaped(key)
 			}
 			if !strings.HasPrefix(key, prefix) {
 				return fmt.Errorf("%s lists %.100q under %s: check the endpoint", b.endpoint, key, prefix)

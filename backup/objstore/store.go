@@ -49,10 +49,17 @@ type Store interface {
 	// List visits the objects in a folder that sort after a name, which may be empty, in any order. The folder must
 	// have no folders in it: see Walk.
 	List(ctx context.Context, folder, after string, visit func(Entry) error) error
-	// Walk visits the objects in a folder and in all folders below it, in any order.
+	// Walk visits the objects in a folder and in all folders below it, in any order. "" is the whole store.
 	Walk(ctx context.Context, folder string, visit func(Object) error) error
 	// Delete removes an object, if it exists.
 	Delete(ctx context.Context, name string) error
+
+	// Expiry says when the store will delete an object by itself, or returns nil if it announces nothing.
+	Expiry(ctx context.Context, name string) (*Expiry, error)
+	// WalkOld is Walk for what the store keeps of the objects that were replaced or deleted.
+	WalkOld(ctx context.Context, folder string, visit func(Version) error) error
+	// DeleteOld removes such a version for good. Removing a marker brings back the version before it.
+	DeleteOld(ctx context.Context, name, id string) error
 }
 
 // PartBytes is the size of the parts in which GetPart reads. Most objects of a backup are smaller, and so take one

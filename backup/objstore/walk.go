@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"path"
+	"slices"
 	"strings"
 )
 
@@ -16,7 +17,7 @@ type Object struct {
 }
 
 func (b *bucket) Walk(ctx context.Context, folder string, visit func(Object) error) error {
-	prefix := b.key(folder) + "/"
+	prefix := b.folderKey(folder)
 	return b.list(ctx, prefix, "", 0, func(o listed) error {
 		if strings.HasSuffix(o.Key, "/") { // some tools mark a folder with an empty object
 			return nil
@@ -34,11 +35,17 @@ func (d directory) Walk(ctx context.Context, folder string, visit func(Object) e
 	})
 }
 
+// systemFolders are at the top of a volume. They cannot be read, or have copies of all the rest.
+var systemFolders = []string{"lost+found", ".snapshot", ".snapshots", ".zfs", "#snapshot", "#recycle"}
+
 // walk skips what is deleted meanwhile. Links that form a cycle end in an error of Stat.
 func (d directory) walk(folder, below string, send func([]Object) error) error {
 	return d.readNames(path.Join(folder, below), func(names []string) error {
 		for _, name := range names {
 			name = path.Join(below, name)
+			if folder == "" && slices.Contains(systemFolders, name) {
+				continue
+			}
 			info, err := d.fs.Stat(d.path(path.Join(folder, name)))
 			switch {
 			case errors.Is(err, fs.ErrNotExist):

@@ -17,7 +17,7 @@ import (
 // FaultyStore is the store on a TierDisk, with faults that a test turns on. A node has a cache, so restart it to be
 // sure that a read meets them.
 type FaultyStore struct {
-	store objstore.Store
+	objstore.Store
 	reads atomic.Int64
 
 	mu     sync.Mutex
@@ -41,7 +41,7 @@ func (s *Server) UseFaultyTierStore() *FaultyStore {
 	if err != nil {
 		panic("bug: a directory in memory cannot be opened: " + err.Error())
 	}
-	f := &FaultyStore{store: store, change: make(chan struct{})}
+	f := &FaultyStore{Store: store, change: make(chan struct{})}
 	s.SetTierStore(func() objstore.Store { return f })
 	return f
 }
@@ -98,7 +98,7 @@ func (f *FaultyStore) Put(ctx context.Context, name string, data []byte, once bo
 	if err := f.admit(ctx, ""); err != nil {
 		return err
 	}
-	return f.store.Put(ctx, name, data, once)
+	return f.Store.Put(ctx, name, data, once)
 }
 
 // Get implements objstore.Store.
@@ -106,7 +106,7 @@ func (f *FaultyStore) Get(ctx context.Context, name string) ([]byte, error) {
 	if err := f.admit(ctx, name); err != nil {
 		return nil, err
 	}
-	return f.store.Get(ctx, name)
+	return f.Store.Get(ctx, name)
 }
 
 // GetRange implements objstore.Store.
@@ -114,7 +114,7 @@ func (f *FaultyStore) GetRange(ctx context.Context, name string, off, n int64) (
 	if err := f.admit(ctx, name); err != nil {
 		return nil, 0, err
 	}
-	return f.store.GetRange(ctx, name, off, n)
+	return f.Store.GetRange(ctx, name, off, n)
 }
 
 // List implements objstore.Store.
@@ -122,7 +122,7 @@ func (f *FaultyStore) List(ctx context.Context, folder, after string, visit func
 	if err := f.admit(ctx, ""); err != nil {
 		return err
 	}
-	return f.store.List(ctx, folder, after, visit)
+	return f.Store.List(ctx, folder, after, visit)
 }
 
 // Walk implements objstore.Store.
@@ -130,7 +130,7 @@ func (f *FaultyStore) Walk(ctx context.Context, folder string, visit func(objsto
 	if err := f.admit(ctx, ""); err != nil {
 		return err
 	}
-	return f.store.Walk(ctx, folder, visit)
+	return f.Store.Walk(ctx, folder, visit)
 }
 
 // Delete implements objstore.Store.
@@ -138,7 +138,7 @@ func (f *FaultyStore) Delete(ctx context.Context, name string) error {
 	if err := f.admit(ctx, ""); err != nil {
 		return err
 	}
-	return f.store.Delete(ctx, name)
+	return f.Store.Delete(ctx, name)
 }
 
 // Evict has the leader upload and evict all that a topic has now. Later messages stay local. It lets time pass.
