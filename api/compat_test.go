@@ -147,4 +147,4 @@ func TestAnswersLikeC(t *testing.T) {
 	}
 }
 
-func eraseNothing() (plain.Erased, error) { return plain.Erased{Kept: []plain.Kept{}}, nil }
+func eraseNothing([]string) (plain.Erased, error) { return plain.Erased{Kept: []plain.Kept{}}, nil }

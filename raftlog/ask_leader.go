@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"io"
+	"strings"
 
 	"github.com/hashicorp/raft"
 
@@ -21,17 +22,28 @@ const (
 	Pad   LeaderTask = "pad"
 )
 
+// With adds an argument, unless that is "".
+func (t LeaderTask) With(argument string) LeaderTask {
+	return LeaderTask(strings.TrimSuffix(string(t)+" "+argument, " "))
+}
+
+// Cut undoes With.
+func (t LeaderTask) Cut() (_ LeaderTask, argument string) {
+	name, argument, _ := strings.Cut(string(t), " ")
+	return LeaderTask(name), argument
+}
+
 // withLeaderTasks serves them besides files, to members.
 func (n *Node) withLeaderTasks(files bulkOpener) bulkOpener {
 	return func(peer transport.Hello, name string, offset int64) (io.ReadCloser, int64, error) {
-		task := LeaderTask(name)
+		task, _ := LeaderTask(name).Cut()
 		if (task != Purge && task != Pad) || n.o.RunLeaderTask == nil {
 			return files(peer, name, offset)
 		}
 		if !n.Leading() || !n.members.has(raft.ServerID(peer.NodeID)) {
 			return nil, 0, ErrNotLeader
 		}
-		index, err := n.o.RunLeaderTask(task)
+		index, err := n.o.RunLeaderTask(LeaderTask(name))
 		if err != nil {
 			return nil, 0, err
 		}

@@ -84,9 +84,7 @@ func (j *journalStore) Retained() (broker.Retained, error) {
 }
 func (j *journalStore) Purge() (uint64, error) { return j.st.Applied(), nil }
 
-func (j *journalStore) Engine() *engine.Engine { return j.st.engine }
-
-func (j *journalStore) Branch() string { return "" }
+func (j *journalStore) OwnCall() (*broker.Call, func()) { panic("bug: nothing is tiered") }
 
 func (j *journalStore) WriteNoop() (uint64, error) {
 	j.commit(j.st.engine.ShardOf(engine.KVStream(0)), func(s *engine.Shard, b *record.Batch) error {

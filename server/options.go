@@ -59,7 +59,8 @@ type Options struct {
 	BackupStore    objstore.Store // in place of the one that the settings name
 	TierStore      objstore.Store // likewise
 	TierFileBytes  int            // in place of the budget's share
-	SessionBytes   int            // likewise
+	TierPlace      string         // for a file system without inodes; see tier.Options.Place
+	SessionBytes   int            // in place of the budget's share
 	PipelineBytes  int64          // likewise
 	// Simulated keeps the server from reading its process and its machine: /proc and /sys, the limit of open files, and
 	// the statistics of Go's runtime. They would differ between two runs with one seed.

@@ -297,8 +297,8 @@ func (st *store) DiskBytes() int64 { return st.log.DiskBytes() }
 func (st *store) Reclaim() <-chan struct{} { return st.maintenance.Reclaim() }
 
 // erase implements plain.Options.Erase.
-func (st *store) erase() (plain.Erased, error) {
-	erased, err := st.maintenance.Erase()
+func (st *store) erase(archives []string) (plain.Erased, error) {
+	erased, err := st.maintenance.Erase(archives...)
 	if err != nil {
 		return plain.Erased{}, err
 	}

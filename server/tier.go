@@ -1,8 +1,12 @@
 package server
 
 import (
+	"bytes"
 	"context"
+	"crypto/rand"
 	"fmt"
+	"os"
+	"syscall"
 
 	"ayder/aof"
 	"ayder/backup/objstore"
@@ -27,12 +31,38 @@ func (st *store) newTiers() *tier.Service {
 	o, c := st.o, &st.o.Config
 	return tier.New(tier.Options{
 		Store: objstore.WithFS(o.TierStore, st.backupFiles), URL: c.Tier.To, KeepDeleted: c.Tier.KeepDeleted,
-		FileBytes: o.TierFileBytes, Memory: c.Budget(),
+		Reread: c.Tier.Reread, FileBytes: o.TierFileBytes, Memory: c.Budget(), Place: st.place, Host: st.host(),
 		TookOver: o.finishingRestore, // a server whose claim of the backup fails never serves
 		DiskFull: func() bool { return st.shortage() != aof.NoShortage }, DiskLow: st.anyDiskIsLow,
 		AskMembers: st.askMembersToRead,
 		Clock:      o.Clock, Logger: o.Logger, Background: background,
 	})
+}
+
+// place differs for a copy of the data directory, wherever that runs. That it also does after a reboot only costs a
+// short wait.
+func (st *store) place() string {
+	o := st.o
+	if o.TierPlace != "" || o.TierStore == nil {
+		return o.TierPlace
+	}
+	machine, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	if err != nil {
+		machine = []byte(st.host())
+	}
+	if info, err := o.FS.Stat(o.Config.DataDir); err == nil {
+		if stat, ok := info.Sys().(*syscall.Stat_t); ok {
+			return fmt.Sprintf("%s/%d/%d", bytes.TrimSpace(machine), stat.Dev, stat.Ino)
+		}
+	}
+	return rand.Text()
+}
+
+func (st *store) host() (name string) {
+	if !st.o.Simulated {
+		name, _ = os.Hostname()
+	}
+	return name
 }
 
 // anyDiskIsLow hears of another member's disk only once that is full. It stays behind until this log shrinks.

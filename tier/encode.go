@@ -53,7 +53,7 @@ func (e *encoder) add(partition int, offset, end uint64) (next, newestMs uint64,
 		e.plainBytes += uint64(m.Size())
 		e.storedMs, newestMs = max(e.storedMs, frameMs), max(newestMs, m.TimeMs)
 		writeErr = e.writer.Add(s.Partition, offset, frameMs, m)
-		e.stats.workingBytes.Store(int64(e.writer.Size() + groupCopies*e.groupBytes + cap(e.chunk.bodies)))
+		e.hold(int64(e.writer.Size() + groupCopies*e.groupBytes + cap(e.chunk.bodies)))
 		return true, writeErr
 	})
 	if err != nil && (writeErr != nil || isNeeded(e.engine, e.topic, partition, next)) {

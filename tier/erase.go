@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"ayder/broker"
 	"ayder/engine"
 	"ayder/internal/backoff"
 )
@@ -14,7 +15,7 @@ import (
 // deleted. The leader's runner does it, and logs the floors that it has reached. So any node can see when it is done.
 
 const (
-	erasePatience     = 10 * time.Second // for which Erase waits while it sees no progress
+	erasePatience     = 20 * time.Second // for which Erase waits while it sees no progress; longer than a request
 	erasePollInterval = 20 * time.Millisecond
 )
 
@@ -28,24 +29,71 @@ type erasure struct {
 // Unerased is a topic whose files may still hold deleted messages.
 type Unerased struct{ Topic, Reason string }
 
-// BeginErasing has the runner erase what is deleted now. It does not block, and does nothing unless this node leads.
-func (s *Service) BeginErasing() {
-	if tm := s.term.Load(); tm != nil {
-		tm.erasures.Add(1)
-		tm.work.Ring()
+// BeginErasing has the runners erase what is deleted now. That includes the archives of the topics that match, which
+// may be "". It does not block, and does nothing unless this node leads.
+func (s *Service) BeginErasing(e *engine.Engine, archives string) {
+	tm := s.term.Load()
+	if tm == nil {
+		return
 	}
+	tm.erasing.Lock()
+	defer tm.erasing.Unlock()
+	for m := range e.Manifests() {
+		if archives != "" && engine.MatchesGlob(archives, m.Name) {
+			tm.topic(m).learn(func(f *facts) { f.confirmed = tm.erasures.Load() + 1 })
+		}
+	}
+	tm.erasures.Add(1)
+	tm.work.Ring()
 }
 
-// Erase removes from the store what this node knows to be deleted, and returns what it could not. begin must make the
-// leader call BeginErasing. It blocks, on any node.
-func (s *Service) Erase(ctx context.Context, b Log, begin func() error) ([]Unerased, error) {
-	goals := s.erasureGoals(b.Engine())
-	if len(goals) == 0 {
+// Erasure is a call of Erase.
+type Erasure struct {
+	Archives []string // the topics and patterns whose archives may go
+
+	// Begin must make the leader call BeginErasing with its argument.
+	Begin func(archives string) error
+}
+
+// Erase removes from the store what this node knows to be deleted, and returns what it could not. It blocks, on any
+// node. had is what FoldersOf has returned before the leader was first asked to erase.
+func (s *Service) Erase(ctx context.Context, log Log, had Folders, e Erasure) ([]Unerased, error) {
+	if !s.HasStore() && len(had) == 0 {
 		return nil, nil
 	}
-	if err := begin(); err != nil {
+	r, stop := s.newRunner(ctx, s.term.Load(), log)
+	defer stop()
+	b := r.broker
+	goals, left, err := r.erasureGoals(e.Archives)
+	if err != nil {
 		return nil, err
 	}
+	if len(goals) > 0 {
+		for _, archives := range append([]string{""}, e.Archives...) {
+			if err := e.Begin(archives); err != nil {
+				return nil, err
+			}
+		}
+		if goals, err = s.awaitErased(ctx, b, goals); err != nil {
+			return nil, err
+		}
+		left = append(left, s.unerased(b, goals)...)
+	}
+	if !s.HasStore() {
+		return left, nil
+	}
+	r.term = s.term.Load()
+	defer r.hold(0)
+	for _, u := range r.eraseRest(had) {
+		if u.Topic != "" || len(goals) == 0 { // which have the same cause
+			left = append(left, u)
+		}
+	}
+	return left, ctx.Err()
+}
+
+// awaitErased returns the goals that are not reached.
+func (s *Service) awaitErased(ctx context.Context, b *broker.Broker, goals []erasureGoal) ([]erasureGoal, error) {
 	steps, progress := s.stats.erasing.Load(), time.Now()
 	for {
 		before := len(goals)
@@ -55,7 +103,7 @@ func (s *Service) Erase(ctx context.Context, b Log, begin func() error) ([]Unera
 		}
 		hopeful := slices.ContainsFunc(goals, func(g erasureGoal) bool { return s.erasureObstacle(b, g) == "" })
 		if !hopeful || time.Since(progress) >= erasePatience {
-			return s.unerased(b, goals), nil
+			return goals, nil
 		}
 		if !backoff.Sleep(ctx, erasePollInterval) {
 			return nil, ctx.Err()
@@ -69,13 +117,25 @@ type erasureGoal struct {
 	floors   floors // nil: the topic is deleted
 }
 
-func (s *Service) erasureGoals(e *engine.Engine) (goals []erasureGoal) {
-	for m := range e.Manifests() {
-		if g := erasureGoalOf(e, m); !s.isErased(e, g) {
+// erasureGoals leaves out the archives that are not confirmed, and says so.
+func (r *runner) erasureGoals(archives []string) (goals []erasureGoal, left []Unerased, err error) {
+	for m := range r.engine.Manifests() {
+		g, archived := erasureGoalOf(r.engine, m), ""
+		if r.isErased(r.engine, g) {
+			continue
+		}
+		if !slices.ContainsFunc(archives, func(glob string) bool { return engine.MatchesGlob(glob, m.Name) }) {
+			if archived, err = r.whyArchived(r.call, m); err != nil {
+				return nil, nil, err
+			}
+		}
+		if archived != "" {
+			left = append(left, Unerased{m.Name, archived})
+		} else {
 			goals = append(goals, g)
 		}
 	}
-	return goals
+	return goals, left, nil
 }
 
 func erasureGoalOf(e *engine.Engine, m *engine.Manifest) erasureGoal {
@@ -97,13 +157,13 @@ func (s *Service) isErased(e *engine.Engine, g erasureGoal) bool {
 }
 
 // erasureObstacle says why waiting for a goal is pointless, as far as this node knows.
-func (s *Service) erasureObstacle(b Log, g erasureGoal) string {
+func (s *Service) erasureObstacle(b *broker.Broker, g erasureGoal) string {
 	m, tm := b.Engine().Manifest(g.manifest.Topic), s.term.Load()
 	switch {
 	case m == nil:
 		return ""
-	case forked(b, m):
-		return reasonForked
+	case s.whyPaused(b, m) != "":
+		return s.whyPaused(b, m)
 	case tm == nil:
 		return ""
 	case !s.HasStore():
@@ -114,8 +174,6 @@ func (s *Service) erasureObstacle(b Log, g erasureGoal) string {
 		return ""
 	case known.failure != "":
 		return known.failure
-	case known.folder.paused != "":
-		return known.folder.paused
 	case known.erasures == known.erasureTried && known.unerasable != "":
 		return known.unerasable
 	case known.erasures == known.erasureTried && known.folder.unknownFiles == 0 && known.folder.orphans > 0:
@@ -127,7 +185,7 @@ func (s *Service) erasureObstacle(b Log, g erasureGoal) string {
 	return ""
 }
 
-func (s *Service) unerased(b Log, goals []erasureGoal) (all []Unerased) {
+func (s *Service) unerased(b *broker.Broker, goals []erasureGoal) (all []Unerased) {
 	for _, g := range goals {
 		why := s.erasureObstacle(b, g)
 		if why == "" {
@@ -150,12 +208,26 @@ func (r *runner) beginErasure(t *topic, m *engine.Manifest) error {
 		e.end(t)
 		return nil
 	}
-	t.listed = false
-	if err := r.prepareFolder(t, m); err != nil {
-		if err == errPaused { // or each turn would list again
+	if known := t.known(); known.confirmed <= known.erasures {
+		var err error
+		if e.left, err = r.whyArchived(r.call, m); err != nil {
+			return err
+		} else if e.left != "" {
+			e.end(t)
+			return nil
+		}
+	}
+	if err := r.own(); err != nil {
+		if err == errPaused { // a resume must not set off what was asked for long ago
 			e.end(t)
 		}
 		return err
+	}
+	if err := r.list(t, m); err != nil {
+		return err
+	}
+	if t.known().folder.otherStore {
+		e.left = reasonAllLost
 	}
 	rm, err := r.newRemoval(m, neededFloors(r.engine, m).uploaded(m))
 	if err == nil {
@@ -178,7 +250,7 @@ func (r *runner) rewrite(t *topic, m *engine.Manifest, f *engine.TierFile, e *er
 	case err != nil:
 		return err
 	case found.problem != "":
-		e.left = fmt.Sprintf("%s is %s, and is the only copy of other messages: put it back, or delete those too",
+		e.left = fmt.Sprintf("%s is %s, and is the only copy of other messages: put it back, or give it up",
 			pathOf(m, f.Name), found.problem)
 		return r.noteFile(t, m, f.Number, found.problem)
 	}

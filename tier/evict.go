@@ -23,8 +23,8 @@ const (
 	diskCheckEvery = 10 * time.Second
 )
 
-const reasonOtherStore = "none of the files that hold its evicted messages is in the store, so this may be another " +
-	"one: put them back, correct --tier-to, or if they are gone for good, run ayder topic delete-before"
+const reasonAllLost = "none of the files that hold its evicted messages is in the store, so this may be another " +
+	"one: put them back, correct --tier-to, or if they are gone for good, give them up"
 
 // hold is why a file that is due cannot be evicted. It is no failure: the topic's other work goes on at full speed.
 type hold struct{ error }
@@ -66,6 +66,9 @@ func (r *runner) evict(t *topic, m *engine.Manifest) error {
 		if m.First >= m.Evicted { // all that is evicted has just been read
 			next.Scrubbed = r.period(scrubStep)
 		}
+		if err := r.stillOwn(); err != nil {
+			return err
+		}
 		if _, err := r.call.PutManifest(m.Topic, m, next, nil); err != nil {
 			return err
 		}
@@ -74,7 +77,7 @@ func (r *runner) evict(t *topic, m *engine.Manifest) error {
 	if files > 0 {
 		r.wakeIn(0)
 	}
-	if err == nil || errors.Is(err, broker.ErrManifestChanged) || r.ctx.Err() != nil {
+	if err == nil || err == errPaused || errors.Is(err, broker.ErrManifestChanged) || r.ctx.Err() != nil {
 		t.evictionGoesOn()
 		return err
 	}
@@ -91,12 +94,14 @@ func (r *runner) evict(t *topic, m *engine.Manifest) error {
 	return nil
 }
 
-// diskIsLow asks the disk once in a round.
+// diskIsLow asks the disk about once in a round.
 func (r *runner) diskIsLow() bool {
-	if r.diskLow == nil {
-		r.diskLow = new(r.options.DiskLow())
+	low := r.term.diskLow.Load()
+	if low == nil {
+		low = new(r.options.DiskLow())
+		r.term.diskLow.Store(low)
 	}
-	return *r.diskLow
+	return *low
 }
 
 func (t *topic) evictionGoesOn() {
@@ -170,13 +175,14 @@ func (r *runner) nextDue(known *evictable, m *engine.Manifest, p plan) (found *e
 
 // verifyEviction returns nil if the log may let go of a file's messages. next has the files before it evicted.
 func (r *runner) verifyEviction(t *topic, m, next *engine.Manifest, f *engine.TierFile) error {
-	if err := r.prepareFolder(t, m); err == errPaused {
-		return hold{errors.New(t.known().folder.paused)}
-	} else if err != nil {
+	if err := r.own(); err != nil {
+		return err
+	}
+	if err := r.listOnce(t, m); err != nil {
 		return err
 	}
 	if t.known().folder.otherStore {
-		return hold{errors.New(reasonOtherStore)}
+		return hold{errors.New(reasonAllLost)}
 	}
 	from := neededFloors(r.engine, m).raisedTo(localFloors(next))
 	for i, part := range f.Parts {
@@ -188,6 +194,11 @@ func (r *runner) verifyEviction(t *topic, m, next *engine.Manifest, f *engine.Ti
 	}
 	if err := r.readBack(t, m, f, from); err != nil {
 		return err
+	}
+	if why, err := r.whyExpiring(m, f); err != nil {
+		return err
+	} else if why != "" {
+		return hold{errors.New(why)}
 	}
 	if r.options.AskMembers != nil {
 		if err := r.options.AskMembers(r.ctx, pathOf(m, f.Name)); err != nil {

@@ -256,3 +256,52 @@ func TestANearlyFullDiskEvictsWithoutWaiting(t *testing.T) {
 		t.Errorf("%+v", st)
 	}
 }
+
+func TestNothingIsEvictedThatTheStoreWillDeleteBeforeRetention(t *testing.T) {
+	n := start(t).withFiles(1)
+	n.bucket.locked(func() { n.bucket.expiry = &objstore.Expiry{At: n.Now().Add(30 * day), Rule: "clean-up"} })
+	n.limit("t", evictAll)
+	keep := func(d time.Duration) { n.post("/broker/retention", `{"topic":"t","ttl_ms":%d}`, d.Milliseconds()) }
+	for _, ttl := range []time.Duration{0, 31 * day} {
+		keep(ttl)
+		asked := n.bucket.count("ask")
+		n.Pass(time.Minute)
+		testkit.Eventually(t, "it asks", func() bool { return n.bucket.count("ask") > asked })
+		if st := n.awaitHeld(`rule "clean-up"`); st.Evicted {
+			t.Fatalf("%+v", st)
+		}
+	}
+	keep(29 * day)
+	n.Pass(time.Minute)
+	n.awaitLocalOffset(10)
+
+	keep(365 * day)
+	n.Pass(day)
+	n.await("t", "it is reported", func(st tier.Status) bool { return strings.Contains(st.Expiring, "clean-up") })
+	n.bucket.locked(func() { n.bucket.expiry = nil })
+	n.Pass(time.Hour)
+	n.await("t", "the report ends", func(st tier.Status) bool { return st.Expiring == "" })
+}
+
+// innerRangesFail is a store that gives a file's tail, and zeros for any other part.
+type innerRangesFail struct{ *bucket }
+
+func (b innerRangesFail) GetRange(ctx context.Context, name string, off, n int64) ([]byte, int64, error) {
+	data, size, err := b.bucket.GetRange(ctx, name, off, n)
+	if off > 0 {
+		clear(data)
+	}
+	return data, size, err
+}
+
+func TestNothingIsEvictedToAStoreThatFailsReaders(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, newBucket())
+	n.SetTierStore(func() objstore.Store { return innerRangesFail{n.bucket} })
+	n.started().create("t", 1)
+	n.produce("t", 0, 1, noise(2*parquetfile.TailBytes)...)
+	n.limit("t", evictAll)
+	if st := n.awaitHeld("cannot be read back"); st.Evicted {
+		t.Errorf("%+v", st)
+	}
+}

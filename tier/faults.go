@@ -12,10 +12,14 @@ import (
 // until it is back or its messages are deleted.
 
 const (
-	// The scrub reads each evicted file once in scrubSteps steps, which is 30 days. Its number says in which step, and
-	// steps count from 1970. Those without a leader are made up for. The count is prime, so the time of day varies.
+	// The listing checks each file's size. The scrub reads evicted files whole, in cycles of scrubSteps steps, which is
+	// 30 days. A file's number says in which step, and steps count from 1970. Those without a leader are made up for.
+	// The count is prime, so the time of day varies.
 	scrubStep  = time.Hour
 	scrubSteps = 719
+
+	// scrubSample is in how many cycles it gets to every file. Downloading all would cost more than storing them.
+	scrubSample = 32
 )
 
 // fault is a needed file that has a problem.
@@ -71,7 +75,7 @@ func (r *runner) noteFile(t *topic, m *engine.Manifest, number uint64, problem s
 	if err := r.describeFaults(m, &s); err != nil {
 		return err
 	}
-	t.learn(func(f *facts) { s.paused, f.folder = f.folder.paused, s })
+	t.learn(func(f *facts) { f.folder = s })
 	if len(s.lost) > len(was.lost) {
 		r.logLost(m, s)
 	}
@@ -80,7 +84,7 @@ func (r *runner) noteFile(t *topic, m *engine.Manifest, number uint64, problem s
 
 func (r *runner) logLost(m *engine.Manifest, s survey) {
 	r.options.Logger.Error("files in the tier store that are the only copy of their messages cannot be read: "+
-		"put them back, or delete those messages", "topic", m.Name, "folder", m.Folder, "files", len(s.lost),
+		"put them back, or give them up", "topic", m.Name, "folder", m.Folder, "files", len(s.lost),
 		"first", s.shown[:min(len(s.lost), len(s.shown))])
 }
 
@@ -104,8 +108,11 @@ func (r *runner) checkFile(t *topic, m *engine.Manifest, number uint64) error {
 // replaceMissing uploads one of the missing files again.
 func (r *runner) replaceMissing(t *topic, m *engine.Manifest) error {
 	folder := t.known().folder
-	if len(folder.missing) == 0 || folder.paused != "" {
+	if len(folder.missing) == 0 {
 		return nil
+	}
+	if err := r.own(); err != nil {
+		return err
 	}
 	err := r.checkFile(t, m, folder.missing[0].number)
 	if err == nil {
@@ -125,22 +132,22 @@ func (s survey) hasDeletedLost(e *engine.Engine, topic uint32) bool {
 
 // scrub reads the next evicted file whose step has come.
 func (r *runner) scrub(t *topic, m *engine.Manifest) error {
-	if m.First >= m.Evicted || t.known().folder.paused != "" {
+	if m.First >= m.Evicted || r.term.keeper.paused() != "" {
 		return nil
 	}
-	now := r.period(scrubStep)
+	now, all := r.period(scrubStep), r.scrubPeriod()
 	if t.scrubStep == 0 {
 		t.scrubStep = min(cmp.Or(m.Scrubbed, now), now) + 1
 	}
-	for t.scrubStep = max(t.scrubStep, now+1-min(now, scrubSteps)); t.scrubStep <= now; t.scrubStep++ {
+	for t.scrubStep = max(t.scrubStep, now+1-min(now, all)); t.scrubStep <= now; t.scrubStep++ {
 		number := r.engine.SkipGaps(engine.ManifestStream(m.Topic), max(t.scrubNext, m.First))
-		number += (t.scrubStep%scrubSteps + scrubSteps - number%scrubSteps) % scrubSteps
+		number += (r.scrubbedIn(t.scrubStep) + all - number%all) % all
 		if number >= m.Evicted && t.scrubNext == 0 {
 			continue
 		} else if number >= m.Evicted {
 			return r.endScrubStep(t, m)
 		}
-		if err := r.prepareFolder(t, m); err != nil {
+		if err := r.listOnce(t, m); err != nil {
 			return err
 		}
 		if err := r.checkFile(t, m, number); err != nil {
@@ -152,6 +159,23 @@ func (r *runner) scrub(t *topic, m *engine.Manifest) error {
 		break
 	}
 	return nil
+}
+
+// scrubPeriod is the number of steps in which the scrub reads each file once.
+func (s *Service) scrubPeriod() uint64 {
+	if s.options.Reread > 0 {
+		return uint64(max(s.options.Reread/scrubStep, 1))
+	}
+	return scrubSteps * scrubSample
+}
+
+// scrubbedIn is the remainder by scrubPeriod of the numbers of the files that a step reads. A cycle of the sample takes
+// every scrubSample-th file, so that it reaches old and new ones, and small topics.
+func (s *Service) scrubbedIn(step uint64) uint64 {
+	if s.options.Reread > 0 {
+		return step % s.scrubPeriod()
+	}
+	return step%scrubSteps*scrubSample + step/scrubSteps%scrubSample
 }
 
 // endScrubStep logs the progress, unless a file is damaged. No listing may show that, so the next leader must read it.

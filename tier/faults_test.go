@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -59,12 +58,10 @@ func TestALostFileStaysReportedAndBlocksNothing(t *testing.T) {
 	}
 }
 
-func TestNothingIsEvictedToAnotherStore(t *testing.T) {
+func TestNothingIsEvictedBesideFilesThatAreAllLost(t *testing.T) {
 	n := start(t).evicted(2)
 	before := n.bucket.snapshot()
-	for name := range before {
-		n.bucket.remove(name)
-	}
+	n.bucket.unmount()
 	n.restart()
 	n.awaitState("t", tier.StatePaused)
 	if _, err := n.Tiers().Prune(n.call(), "t"); !errors.Is(err, problem.TierConflict) {
@@ -79,6 +76,10 @@ func TestNothingIsEvictedToAnotherStore(t *testing.T) {
 		}
 		n.restart()
 	}
+	n.deleteBefore("t", 0, 10)
+	if kept := n.erase(); !strings.Contains(kept, "may be another") {
+		t.Errorf("kept: %q", kept)
+	}
 	for name, data := range before {
 		n.bucket.set(name, data)
 	}
@@ -86,8 +87,31 @@ func TestNothingIsEvictedToAnotherStore(t *testing.T) {
 	n.awaitLocalOffset(40)
 }
 
-func TestTheScrubReadsEachEvictedFileOnceAMonth(t *testing.T) {
-	n := start(t).evicted(3)
+const monthly = "--tier-reread=719h"
+
+func TestTheScrubReadsASample(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, newBucket())
+	n.SetTierFileBytes(1) // a file for each message
+	n.started().create("t", 1)
+	n.limit("t", evictAll)
+	n.produce("t", 0, 64)
+	n.awaitLocalOffset(64)
+	scrubbed := func(files uint64) {
+		testkit.Eventually(t, "they are read", func() bool { return n.Tiers().Stats().Scrubbed >= files })
+		n.settle()
+		if got := n.Tiers().Stats().Scrubbed; got > files+2 { // a month has parts of two cycles
+			t.Errorf("%d files were read, want %d", got, files)
+		}
+	}
+	n.Pass(719 * time.Hour)
+	scrubbed(1)
+	n.Pass(31 * 719 * time.Hour)
+	scrubbed(64)
+}
+
+func TestTheScrubCanReadEachEvictedFileOnceAMonth(t *testing.T) {
+	n := start(t, monthly).evicted(3)
 	name := n.files("t")[1]
 	n.bucket.set(name, flipped(n.bucket.snapshot()[name]))
 	for range 2 {
@@ -104,7 +128,7 @@ func TestTheScrubReadsEachEvictedFileOnceAMonth(t *testing.T) {
 }
 
 func TestTheScrubMakesUpForTheTimeWithoutALeader(t *testing.T) {
-	n := start(t).evicted(3)
+	n := start(t, monthly).evicted(3)
 	scrubbedAfter := func(downtime time.Duration) uint64 {
 		testkit.Must(t, n.Stop())
 		n.Pass(downtime)
@@ -180,9 +204,7 @@ func TestErasedMessagesThatComeBackAreErasedFromTheOnlyCopy(t *testing.T) {
 func TestErasingADeletedTopicInAnotherStoreIsNotComplete(t *testing.T) {
 	n := start(t).withFiles(2)
 	n.client.MustDo(t, "DELETE", "/broker/topics/t", "")
-	for _, name := range n.files("t") {
-		n.bucket.remove(name)
-	}
+	n.bucket.unmount()
 	n.restart()
 	if kept := n.erase(); !strings.Contains(kept, "--tier-to") {
 		t.Errorf("kept: %q", kept)
@@ -203,55 +225,6 @@ func TestFailingDeletionsDoNotSlowEviction(t *testing.T) {
 	n.awaitLocalOffset(20)
 }
 
-// copyOf stops a node, and returns another with a copy of its data directory.
-func copyOf(original *node, args ...string) *node {
-	testkit.Must(original.t, original.Stop())
-	n := newNode(original.t, original.bucket, args...)
-	for _, path := range original.Disk().Paths() {
-		data, _ := original.Disk().Get(path)
-		n.Disk().Put(path, data)
-	}
-	return n
-}
-
-// The copy has reached the same number as its original, so it does not pause.
-func TestACopyDoesNotPruneWhatItsOriginalHasEvicted(t *testing.T) {
-	original := start(t).evicted(1)
-	n := copyOf(original).started()
-	n.produce("t", 0, 10)
-	n.awaitLocalOffset(20)
-	original.started().resume("t")
-	original.produce("t", 0, 10)
-	original.awaitLocalOffset(20)
-	if files, err := n.Tiers().Prune(n.call(), "t"); !errors.Is(err, problem.TierConflict) || len(n.files("t")) != 3 {
-		t.Fatalf("pruned %v: %v", files, err)
-	}
-	n.resume("t")
-	if files := n.prune("t"); len(files) != 1 {
-		t.Errorf("pruned %v", files)
-	}
-}
-
-func TestACopyDoesNotEraseWhatItsOriginalHasEvicted(t *testing.T) {
-	original := start(t).evicted(2)
-	n := copyOf(original).started()
-	n.produce("t", 0, 10)
-	n.awaitLocalOffset(30)
-	original.started().resume("t")
-	original.produce("t", 0, 10)
-	original.awaitLocalOffset(30)
-	before := n.bucket.snapshot()
-	n.deleteBefore("t", 0, 15)
-	kept := n.erase()
-	if !strings.Contains(kept, "another server") || !maps.EqualFunc(before, n.bucket.snapshot(), bytes.Equal) {
-		t.Fatalf("%v: %s", n.files("t"), kept)
-	}
-	n.resume("t")
-	n.prune("t")
-	n.erase()
-	n.awaitHolds("t", span(15, 30))
-}
-
 // So it is for a moment after each start and each election.
 func TestAResumeCountsAlthoughNoRunnerHasBegun(t *testing.T) {
 	original := start(t).withFiles(1)
@@ -269,22 +242,6 @@ func TestAResumeCountsAlthoughNoRunnerHasBegun(t *testing.T) {
 	if st := n.status("t"); st.State != tier.StateRunning || st.LagMessages > 0 {
 		t.Errorf("%+v", st)
 	}
-}
-
-func TestACopyOfADataDirectoryIsPaused(t *testing.T) {
-	original := start(t, "--tier-keep-deleted=0").withFiles(2)
-	n := copyOf(original, "--tier-keep-deleted=0")
-	original.started().produce("t", 0, 10)
-	original.awaitUploaded("t")
-	n.started().deleteBefore("t", 0, 20)
-	if st := n.awaitState("t", tier.StatePaused); !strings.Contains(st.Reason, "a copy") {
-		t.Fatalf("%+v", st)
-	}
-	n.erase()
-	n.mustHold("t", span(0, 30))
-	n.resume("t")
-	n.prune("t")
-	n.awaitHolds("t", nil)
 }
 
 func TestARestoreWarnsOfPruning(t *testing.T) {

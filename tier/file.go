@@ -14,6 +14,7 @@ import (
 )
 
 // fileSource reads whole files, of which it holds about windowBytes at a time: a larger machine may have written them.
+// It asks for a file's tail and then for inner ranges, as readers do, so a store that fails them fails here first.
 type fileSource struct {
 	ctx         context.Context
 	store       objstore.Store
@@ -31,7 +32,7 @@ type storedFile struct {
 }
 
 func (s fileSource) open(path string) (*storedFile, error) {
-	for n := s.windowBytes; ; {
+	for n := int64(parquetfile.TailBytes); ; {
 		tail, size, err := objstore.GetTail(s.ctx, s.store, path, n)
 		if err = s.done("read", path, err); err != nil {
 			return nil, err
@@ -47,18 +48,29 @@ func (s fileSource) open(path string) (*storedFile, error) {
 	}
 }
 
-// bytesAt returns bytes that are valid until the next call.
-func (f *storedFile) bytesAt(start, n int64) (_ []byte, err error) {
+// bytesAt returns bytes that are valid until the next call. If it must fetch them, it goes on up to ahead.
+func (f *storedFile) bytesAt(start, n, ahead int64) ([]byte, error) {
 	s := f.source
 	if start < f.at || start+n > f.at+int64(len(f.window)) {
 		f.window, f.at = nil, start
-		f.window, _, err = s.store.GetRange(s.ctx, f.Name, start, max(n, s.windowBytes))
+		window, size, err := s.store.GetRange(s.ctx, f.Name, start, max(n, min(s.windowBytes, ahead-start)))
+		if err == nil && size != f.size && f.size > 0 {
+			err = fmt.Errorf("its size was %d and then %d: it was replaced, or the store gets ranges wrong",
+				f.size, size)
+		}
 		if err = s.done("read", f.Name, err); err != nil {
 			return nil, err
 		}
+		f.window = window
 	}
 	rest := f.window[start-f.at:]
 	return rest[:min(n, int64(len(rest)))], nil // too few fail their checksum
+}
+
+// group is bytesAt for a row group, and fetches the following ones too.
+func (f *storedFile) group(i int) ([]byte, error) {
+	last := f.Groups[len(f.Groups)-1]
+	return f.bytesAt(f.Groups[i].Start, f.Groups[i].Size, last.Start+last.Size)
 }
 
 // rowVisitor is given a record that is valid during the call.
@@ -66,14 +78,14 @@ type rowVisitor func(partition uint32, offset, frameMs uint64, m *record.Record)
 
 // read verifies every byte, and visits the messages. With a nil visit it decodes nothing.
 func (f *storedFile) read(visit rowVisitor) error {
-	if magic, err := f.bytesAt(0, 4); err != nil {
+	if magic, err := f.bytesAt(0, 4, 0); err != nil {
 		return err
 	} else if !bytes.Equal(magic, []byte("PAR1")) {
 		return fmt.Errorf("%s: %w: it does not begin like a Parquet file", f.Name, parquetfile.ErrDamaged)
 	}
 	var pace broker.Pacer
-	for i, g := range f.Groups {
-		data, err := f.bytesAt(g.Start, g.Size)
+	for i := range f.Groups {
+		data, err := f.group(i)
 		var sections []record.Section
 		switch {
 		case err != nil:

@@ -3,6 +3,7 @@ package tier_test
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -21,7 +22,10 @@ import (
 	"ayder/tier/parquetfile"
 )
 
-const day = 24 * time.Hour
+const (
+	day    = 24 * time.Hour
+	claims = "_owners"
+)
 
 // bucket is a store in memory.
 type bucket struct {
@@ -30,7 +34,12 @@ type bucket struct {
 	mu       sync.Mutex
 	objects  map[string][]byte
 	requests map[string]int // by verb
-	hook     hook
+
+	hook, claimHook hook // for files, and for claims
+
+	expiry *objstore.Expiry            // of every object
+	old    map[objstore.Version][]byte // nil unless it keeps versions
+	serial int
 }
 
 // hook stands in for a request, which do carries out.
@@ -46,11 +55,16 @@ func (b *bucket) locked(f func()) {
 
 func (b *bucket) intercept(h hook) { b.locked(func() { b.hook = h }) }
 
+func (b *bucket) interceptClaims(h hook) { b.locked(func() { b.claimHook = h }) }
+
 func (b *bucket) request(ctx context.Context, verb, name string, effect func() error) error {
 	var h hook
 	b.locked(func() {
-		b.requests[verb]++
 		h = b.hook
+		if strings.HasPrefix(name, claims) {
+			verb, h = verb+" claim", b.claimHook
+		}
+		b.requests[verb]++
 	})
 	do := func() (err error) {
 		b.locked(func() { err = effect() })
@@ -68,6 +82,7 @@ func (b *bucket) Put(ctx context.Context, name string, data []byte, once bool) e
 		if once && b.objects[name] != nil {
 			return objstore.ErrExists
 		}
+		b.keepVersion(name, false)
 		b.objects[name] = data
 		return nil
 	})
@@ -94,7 +109,45 @@ func (b *bucket) GetRange(ctx context.Context, name string, off, n int64) ([]byt
 
 func (b *bucket) Delete(ctx context.Context, name string) error {
 	return b.request(ctx, "delete", name, func() error {
+		b.keepVersion(name, true)
 		delete(b.objects, name)
+		return nil
+	})
+}
+
+func (b *bucket) keepVersion(name string, withMarker bool) {
+	b.serial++
+	if b.old != nil && b.objects[name] != nil {
+		b.old[objstore.Version{Name: name, ID: fmt.Sprint(b.serial)}] = b.objects[name]
+	}
+	if b.old != nil && withMarker {
+		b.old[objstore.Version{Name: name, ID: fmt.Sprint(-b.serial), Marker: true}] = nil
+	}
+}
+
+func (b *bucket) Expiry(ctx context.Context, name string) (expiry *objstore.Expiry, _ error) {
+	err := b.request(ctx, "ask", name, func() error {
+		expiry = b.expiry
+		return nil
+	})
+	return expiry, err
+}
+
+func (b *bucket) WalkOld(ctx context.Context, _ string, visit func(objstore.Version) error) error {
+	var all []objstore.Version
+	err := b.request(ctx, "list old", "", func() error {
+		all = slices.Collect(maps.Keys(b.old))
+		return nil
+	})
+	for i := 0; i < len(all) && err == nil; i++ {
+		err = visit(all[i])
+	}
+	return err
+}
+
+func (b *bucket) DeleteOld(ctx context.Context, name, id string) error {
+	return b.request(ctx, "delete old", name, func() error {
+		delete(b.old, objstore.Version{Name: name, ID: id, Marker: id[0] == '-'})
 		return nil
 	})
 }
@@ -106,7 +159,7 @@ func (b *bucket) List(context.Context, string, string, func(objstore.Entry) erro
 func (b *bucket) Walk(ctx context.Context, folder string, visit func(objstore.Object) error) error {
 	return b.request(ctx, "list", folder, func() error {
 		for name, data := range b.objects {
-			if below, in := strings.CutPrefix(name, folder+"/"); in {
+			if below, in := strings.CutPrefix(name, strings.TrimPrefix(folder+"/", "/")); in {
 				if err := visit(objstore.Object{Name: below, Size: int64(len(data))}); err != nil {
 					return err
 				}
@@ -116,9 +169,24 @@ func (b *bucket) Walk(ctx context.Context, folder string, visit func(objstore.Ob
 	})
 }
 
+// snapshot leaves out the claims.
 func (b *bucket) snapshot() (all map[string][]byte) {
 	b.locked(func() { all = maps.Clone(b.objects) })
+	maps.DeleteFunc(all, func(name string, _ []byte) bool { return strings.HasPrefix(name, claims) })
 	return all
+}
+
+// unmount empties the bucket, and returns what puts all back.
+func (b *bucket) unmount() (mount func()) {
+	objects := map[string][]byte{}
+	swap := func() { b.locked(func() { b.objects, objects = objects, b.objects }) }
+	swap()
+	return swap
+}
+
+func (b *bucket) size() (objects int) {
+	b.locked(func() { objects = len(b.objects) + len(b.old) })
+	return objects
 }
 
 func (b *bucket) names() []string { return slices.Sorted(maps.Keys(b.snapshot())) }
@@ -362,12 +430,13 @@ func (n *node) mustHaveLogged(text string) {
 }
 
 // erase returns why topics were kept.
-func (n *node) erase() (reasons string) {
+func (n *node) erase(archives ...string) (reasons string) {
 	n.t.Helper()
 	var answer struct {
 		Kept []struct{ Kind, Name, Reason string }
 	}
-	r := n.post("/admin/erase", "")
+	list, _ := json.Marshal(archives)
+	r := n.post("/admin/erase", `{"archives":%s}`, list)
 	testkit.Must(n.t, r.JSON(&answer))
 	for _, k := range answer.Kept {
 		reasons += fmt.Sprintln(k.Kind, k.Name, k.Reason)
@@ -377,9 +446,9 @@ func (n *node) erase() (reasons string) {
 
 func (n *node) resume(topic string) int {
 	n.t.Helper()
-	topics, err := n.Tiers().Resume(n.call(), topic)
+	done, err := n.Tiers().Resume(n.call(), topic)
 	testkit.Must(n.t, err)
-	return topics
+	return done.Topics
 }
 
 func (n *node) prune(topic string) []string {

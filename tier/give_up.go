@@ -1,11 +1,9 @@
 package tier
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"path"
-	"slices"
 	"strings"
 
 	"ayder/backup/objstore"
@@ -51,47 +49,25 @@ func (s *Service) GiveUp(c *broker.Call, t *engine.Topic, name string) (Loss, er
 	if err != nil {
 		return Loss{}, err
 	}
-	if err := s.mayGiveUp(c, m); err != nil {
-		return Loss{}, err
-	}
-	tm, err := s.awaitTerm(c)
-	if err != nil {
-		return Loss{}, err
-	}
-	if !tm.givingUp.TryLock() {
-		return Loss{}, problem.TierUnavailable.With("another file is being given up; try again")
-	}
-	defer tm.givingUp.Unlock()
-	ctx, cancel := context.WithCancel(tm.ctx)
-	defer cancel()
-	go func() {
-		select {
-		case <-c.Cancelled():
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
-	source := fileSource{ctx, s.options.Store, int64(s.options.FileBytes), s.request}
-	r := &remains{source: source, engine: c.Engine, manifest: m, entry: f, groupBytes: s.groupBytes}
-	if err := r.giveUp(c, t); err != nil {
-		return r.loss, err
-	}
-	s.options.Logger.Info("replaced a lost file in the tier store", "topic", m.Name, "file", f.Name,
-		"problem", r.loss.Problem, "kept_messages", r.loss.Kept)
-	tm.topic(m).learn(func(known *facts) { known.noteReplaced(f) })
-	tm.work.Ring()
-	return r.loss, nil
-}
-
-// mayGiveUp refuses while the store may be another one, or another server's: a file that is not there may not be lost.
-func (s *Service) mayGiveUp(c *broker.Call, m *engine.Manifest) error {
 	if !s.HasStore() {
-		return problem.TierConflict.With("%s", reasonNoStore)
+		return Loss{}, problem.TierConflict.With("%s", reasonNoStore)
+	} else if forked(c.Broker(), m) {
+		return Loss{}, problem.TierConflict.With("topic %q is paused: %s", m.Name, reasonForked)
 	}
-	if state, why := s.state(c.Broker(), nil, m, s.term.Load().factsOf(m)); state == StatePaused {
-		return problem.TierConflict.With("topic %q is paused: %s", m.Name, why)
-	}
-	return nil
+	left := &remains{entry: f}
+	err = s.runFor(c, func(r *runner) error {
+		left.runner, left.source = r, r.files()
+		return r.inTurnOf(m, func(own *topic, m *engine.Manifest) error {
+			left.manifest = m
+			if err := left.giveUp(t); err != nil {
+				return err
+			}
+			s.options.Logger.Info("replaced a lost file in the tier store", "topic", m.Name, "file", f.Name,
+				"problem", left.loss.Problem, "kept_messages", left.loss.Kept)
+			return r.noteFile(own, m, f.Number, "")
+		})
+	})
+	return left.loss, err
 }
 
 // findOnlyCopy returns the entry of a file that the log cannot replace. The manifest may be nil.
@@ -113,21 +89,12 @@ func findOnlyCopy(c *broker.Call, m *engine.Manifest, name string) (f *engine.Ti
 	return f, nil
 }
 
-// noteReplaced ends the report of a lost file at once. One listing may be under way, so it asks for another.
-func (known *facts) noteReplaced(f *engine.TierFile) {
-	s := &known.folder
-	s.lost = without(s.lost, f.Number)
-	s.shown = slices.DeleteFunc(slices.Clone(s.shown), func(shown MissingFile) bool { return shown.Name == f.Name })
-	known.replaced++
-}
-
 // remains is what is left of a lost file.
 type remains struct {
-	source     fileSource
-	engine     *engine.Engine
-	manifest   *engine.Manifest
-	entry      *engine.TierFile
-	groupBytes int
+	*runner
+	source   fileSource
+	manifest *engine.Manifest
+	entry    *engine.TierFile
 
 	writer *parquetfile.Writer
 	kept   digest
@@ -138,12 +105,19 @@ type remains struct {
 
 func (r *remains) path() string { return pathOf(r.manifest, r.entry.Name) }
 
-func (r *remains) giveUp(c *broker.Call, t *engine.Topic) (err error) {
-	var data []byte
-	c.YieldTurn(func() { data, err = r.collect() })
+// giveUp asks whose store this is before and after it reads: a file that is not in another one is not lost.
+func (r *remains) giveUp(t *engine.Topic) error {
+	if err := r.own(); err != nil {
+		return err
+	}
+	data, err := r.collect()
+	if err == nil {
+		err = r.stillOwn()
+	}
 	if err != nil {
 		return err
 	}
+	c := r.call
 	err = c.GiveUp(t, r.lost, "topic", t.Name(), "file", r.entry.Name, "messages", r.loss.Messages,
 		"offsets", r.loss.OffsetsText())
 	if err == nil {
@@ -152,8 +126,7 @@ func (r *remains) giveUp(c *broker.Call, t *engine.Topic) (err error) {
 	if err != nil {
 		return err
 	}
-	c.YieldTurn(func() { err = r.replace(data) })
-	if err != nil {
+	if err := r.replace(data); err != nil {
 		return problem.TierUnavailable.With("its messages are given up, but the file counts as lost until this "+
 			"call is repeated: %v", err)
 	}
@@ -198,8 +171,8 @@ func (r *remains) read() error {
 		return err
 	}
 	var pace broker.Pacer
-	for i, g := range file.Groups {
-		data, err := file.bytesAt(g.Start, g.Size)
+	for i := range file.Groups {
+		data, err := file.group(i)
 		if err != nil {
 			return err
 		}
@@ -259,13 +232,12 @@ func (r *remains) end() ([]byte, error) {
 
 // replace holds on to the data until it has read an intact file back. A missing file that has come back stays.
 func (r *remains) replace(data []byte) error {
-	s := r.source
 	for try := range replaceTries {
-		err := s.store.Put(s.ctx, r.path(), data, r.loss.Problem == FileMissing && try == 0)
-		if err = s.done("write", r.path(), err); err != nil && !errors.Is(err, objstore.ErrExists) {
+		err := r.put(r.manifest, r.entry.Name, data, r.loss.Problem == FileMissing && try == 0)
+		if err != nil && !errors.Is(err, objstore.ErrExists) {
 			return err
 		}
-		if _, found, err := s.verify(r.engine, r.manifest, r.entry, nil); found == "" || found == FileArchived {
+		if _, found, err := r.source.verify(r.engine, r.manifest, r.entry, nil); found == "" || found == FileArchived {
 			return err
 		}
 	}

@@ -136,11 +136,8 @@ func TestOnlyALostFileIsGivenUp(t *testing.T) {
 	refused(names[1], problem.TierUnavailable, "nothing is given up")
 
 	n.bucket.intercept(nil)
-	for _, name := range names {
-		n.bucket.remove(name)
-	}
-	n.restart()
-	n.awaitState("t", tier.StatePaused)
+	n.HoldBackground() // so the call itself must notice
+	n.bucket.unmount()
 	refused(names[1], problem.TierConflict, "paused")
 }
 

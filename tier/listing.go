@@ -22,9 +22,6 @@ const (
 	expectedSize = 32   // bytes of an expected
 )
 
-// errPaused stops all writes to a folder for the reason in its survey.
-var errPaused = errors.New("the topic is paused")
-
 // survey is how a folder differs from its manifest.
 type survey struct {
 	missing      []fault       // that the log can replace, by number
@@ -33,8 +30,8 @@ type survey struct {
 	unknown      []string      // the first names, in order, of files that look like ours and have no entry
 	unknownFiles uint64
 	orphans      uint64 // files whose entries a repair has lost, and that alone hold some offsets
-	paused       string // why the folder is left alone until it is resumed
 	otherStore   bool   // files are the only copy and none of them is there; no resume changes that
+	expiring     string // why the store will delete such files
 }
 
 func (s survey) holdsOnlyKnown() bool { return s.unknownFiles == 0 && s.orphans == 0 }
@@ -42,44 +39,36 @@ func (s survey) holdsOnlyKnown() bool { return s.unknownFiles == 0 && s.orphans 
 // listIfDue makes the daily listing, and the one after a resume. A folder with evicted messages is also listed at the
 // start of a term, so that a lost file stays reported, and more often while there is one, to see it come back.
 func (r *runner) listIfDue(t *topic, m *engine.Manifest) error {
-	known, every := t.known(), listEvery
-	if m.Next == 0 && !known.resumed {
+	folder, every := t.known().folder, listEvery
+	asked := t.relisted != r.term.relistings.Load()
+	if m.Next == 0 && !asked {
 		return nil
 	}
-	if len(known.folder.lost) > 0 {
+	if len(folder.lost) > 0 || folder.expiring != "" {
 		every = listLostEvery
 	}
-	due := r.period(every) > max(t.listedAt, r.beganAt)/uint64(every.Milliseconds())
+	due := r.period(every) > max(t.listedAt, r.term.beganAt)/uint64(every.Milliseconds())
 	due = due || (t.listedAt == 0 && m.First < m.Evicted)
-	if due || known.resumed || known.replaced > 0 || known.folder.hasDeletedLost(r.engine, m.Topic) {
+	if due || asked || folder.hasDeletedLost(r.engine, m.Topic) {
 		return r.list(t, m)
 	}
 	return nil
 }
 
-// prepareFolder must succeed before each change of a folder. It lists it, once in a term.
-func (r *runner) prepareFolder(t *topic, m *engine.Manifest) error {
-	if m.Next == 0 && m.Pending == nil && !t.known().resumed { // nothing was ever written there
-		t.listed = true
+// listOnce lists a folder unless this term has.
+func (r *runner) listOnce(t *topic, m *engine.Manifest) error {
+	if t.listed {
+		return nil
 	}
-	if !t.listed {
-		if err := r.list(t, m); err != nil {
-			return err
-		}
-	}
-	if t.known().folder.paused != "" {
-		return errPaused
-	}
-	return nil
+	return r.list(t, m)
 }
 
 // list compares a folder with its manifest, and reports what differs.
 func (r *runner) list(t *topic, m *engine.Manifest) error {
-	was, now := t.known(), r.broker.StampMs()
-	t.accepted = t.accepted || was.resumed
+	asked, now := r.term.relistings.Load(), r.broker.StampMs()
 	l := &listing{runner: r, topic: t, manifest: m, seed: maphash.MakeSeed(), hasGaps: hasGaps(r.engine, m)}
 	steps := []func() error{
-		l.expect, l.compare, l.confirm, l.findFaults, l.findSecondWriter, l.judgeOrphans, l.removeLeftovers,
+		l.expect, l.compare, l.confirm, l.findFaults, l.findExpiry, l.judgeOrphans, l.removeLeftovers,
 	}
 	for _, step := range steps {
 		if err := step(); err != nil {
@@ -88,17 +77,12 @@ func (r *runner) list(t *topic, m *engine.Manifest) error {
 	}
 	slices.Sort(l.survey.unknown)
 	found := l.survey
-	if len(found.lost) > 0 {
+	if len(found.lost) > 0 || found.expiring != "" {
 		r.period(listLostEvery)
 	}
 	t.listed, t.listedAt = true, now
-	t.learn(func(f *facts) {
-		if f.resumed { // before the listing, or during it
-			found.paused = ""
-		}
-		f.folder, f.resumed = found, f.resumed && !was.resumed
-		f.replaced -= was.replaced
-	})
+	t.relisted = asked
+	t.learn(func(f *facts) { f.folder = found })
 	r.logSurvey(m, found)
 	return l.showMembers()
 }
@@ -108,9 +92,13 @@ func (r *runner) logSurvey(m *engine.Manifest, s survey) {
 	if len(s.lost) > 0 {
 		r.logLost(m, s)
 	}
-	if s.paused != "" {
-		logger.Error("tiering is paused: "+s.paused, "files", len(s.missing)+len(s.lost))
-	} else if len(s.missing) > 0 {
+	if s.expiring != "" {
+		logger.Error("evicted messages are about to be lost: " + s.expiring)
+	}
+	if r.term.keeper.paused() != "" { // the other differences are expected
+		return
+	}
+	if len(s.missing) > 0 {
 		logger.Warn("files are missing from the tier store, or damaged; they are uploaded again",
 			"files", len(s.missing), "first", s.shown[min(len(s.lost), len(s.shown)):])
 	}
@@ -135,7 +123,6 @@ type listing struct {
 	orphans   []string   // files whose entries a repair may have lost
 	leftovers []string   // incomplete writes of the manifest's own files
 	hasGaps   bool       // a repair has taken messages out of the log, which a file with any number may have
-	ahead     string     // a file with a number that this log has not reached
 }
 
 // expected is what a listing needs of an entry. It is small, because there may be hundreds of thousands.
@@ -167,7 +154,7 @@ func (l *listing) expect() error {
 			e.doubtful = true
 		}
 		l.expected = append(l.expected, e)
-		l.stats.workingBytes.Store(int64(cap(l.expected)) * expectedSize)
+		l.hold(int64(cap(l.expected)) * expectedSize)
 		return true, nil
 	})
 	return err
@@ -206,9 +193,6 @@ func (l *listing) see(o objstore.Object) {
 	case !hasEntry && m.First <= number && number < m.Next && o.Name == file:
 		l.orphans = append(l.orphans, file)
 	case o.Name == file:
-		if number >= m.Next {
-			l.ahead = max(l.ahead, file)
-		}
 		if l.hasGaps {
 			l.orphans = append(l.orphans, file)
 		} else {
@@ -251,16 +235,9 @@ func (l *listing) findFaults() error {
 			s.missing = append(s.missing, fault{e.number, cmp.Or(found.problem, FileDamaged)})
 		}
 	}
-	anyFound := func(is func(expected) bool) bool {
-		return slices.ContainsFunc(l.expected, func(e expected) bool { return e.found && is(e) })
-	}
-	// Deleting dead files in another store would seem to work, and leave the real ones for ever.
-	vanished := !l.manifest.Deleting && !l.topic.accepted && !anyFound(func(expected) bool { return true }) &&
-		slices.ContainsFunc(l.expected, func(e expected) bool { return !e.gone })
-	if vanished || (len(s.missing)+len(s.lost) > 0 && !anyFound(func(e expected) bool { return e.needed })) {
-		s.paused = reasonElsewhere
-	}
-	s.otherStore = len(s.lost) > 0 && !anyFound(func(e expected) bool { return e.onlyCopy })
+	s.otherStore = len(s.lost) > 0 && !slices.ContainsFunc(l.expected, func(e expected) bool {
+		return e.found && e.onlyCopy
+	})
 	return l.describeFaults(l.manifest, s)
 }
 
@@ -286,25 +263,10 @@ func (l *listing) judge(e expected) (stored, error) {
 	return found, err
 }
 
-// findSecondWriter pauses a topic whose log is behind its folder. A copy of a data directory keeps its branch, so only
-// this tells it from its original. After a restore such files are expected, and the user has been asked.
-func (l *listing) findSecondWriter() error {
-	if l.ahead == "" || l.topic.accepted || wasRestored(l.broker) {
-		return nil
-	}
-	_, err := l.footers().open(pathOf(l.manifest, l.ahead)) // a server has written it under this name
-	if err == nil || isOpaque(err) {
-		l.survey.paused = reasonSecondWriter
-		return nil
-	}
-	_, err = problemOf(err)
-	return err
-}
-
 // removeLeftovers reports what it cannot delete as unknown, which stops no upload.
 func (l *listing) removeLeftovers() error {
 	for _, name := range l.leftovers {
-		if err := l.delete(l.manifest, name); errors.Is(err, objstore.ErrUnavailable) {
+		if err := l.delete(pathOf(l.manifest, name)); errors.Is(err, objstore.ErrUnavailable) {
 			return err
 		} else if err != nil {
 			l.addUnknown(name)

@@ -53,26 +53,21 @@ func TestMissingAndDamagedFilesAreUploadedAgain(t *testing.T) {
 	n.mustHold("t", span(10, 40))
 }
 
-func TestAStoreWithoutTheFilesIsLeftAloneUntilResume(t *testing.T) {
+func TestAFolderThatHasVanishedIsUploadedAgain(t *testing.T) {
 	n := start(t).withFiles(2)
 	for _, name := range n.files("t") {
 		n.bucket.remove(name)
 	}
-	n.restart()
-	n.produce("t", 0, 10)
-	n.awaitState("t", tier.StatePaused)
-	n.settle()
-	if len(n.files("t")) != 0 || n.resume("t") != 1 {
-		t.Fatal(n.files("t"))
-	}
-	n.awaitHolds("t", span(0, 30))
+	n.Pass(day)
+	n.awaitHolds("t", span(0, 20))
 }
 
 func TestOnlyTheLeftoversOfOwnWritesAreDeletedUnasked(t *testing.T) {
 	n := start(t).withFiles(1)
 	own, folder := n.files("t")[0], n.manifest("t").Folder
 	stranger := path.Dir(own) + "/0000000000-abcdefgh.parquet"
-	for _, name := range []string{own + ".ABC234.tmp", stranger, folder + "/mine.parquet"} {
+	hidden := path.Dir(own) + "/." + path.Base(own) + ".ABC234.tmp"
+	for _, name := range []string{own + ".ABC234.tmp", hidden, stranger, folder + "/mine.parquet"} {
 		n.bucket.set(name, []byte("x"))
 	}
 	n.Pass(day)
@@ -114,20 +109,24 @@ func TestARestoredLogLeavesTheFilesAloneUntilResume(t *testing.T) {
 	testkit.Must(t, err)
 	before := n.bucket.snapshot()
 	n.started().produce("t", 0, 5)
-	n.settle() // a new topic is tiered at once
-	after := n.bucket.snapshot()
-	maps.DeleteFunc(after, func(name string, _ []byte) bool { return strings.HasPrefix(name, "witness/") })
-	if st := n.status("t"); st.State != tier.StatePaused || !maps.EqualFunc(before, after, slices.Equal) {
-		t.Errorf("%v: %+v", n.files("t"), st)
+	n.create("new", 1)
+	n.limit("new", evictAll)
+	n.produce("new", 0, 5)
+	n.awaitState("new", tier.StatePaused)
+	n.Pass(time.Minute)
+	if st := n.status("t"); st.State != tier.StatePaused || !maps.EqualFunc(before, n.bucket.snapshot(), slices.Equal) {
+		t.Errorf("%v: %+v", n.bucket.names(), st)
 	}
 	if _, err := n.Tiers().Prune(n.call(), "t"); !errors.Is(err, problem.TierConflict) {
 		t.Error("prune:", err)
 	}
-	if topics := n.resume("*"); topics != 1 {
+	if topics := n.resume("*"); topics != 2 {
 		t.Errorf("%d topics were resumed", topics)
 	}
-	if st := n.awaitUploaded("t"); st.UnknownFiles != 2 || len(n.prune("t")) != 2 {
-		t.Errorf("%+v", st)
+	n.awaitUploaded("t")
+	n.await("t", "the undone files are unknown", func(st tier.Status) bool { return st.UnknownFiles == 2 })
+	if pruned := n.prune("t"); len(pruned) != 2 {
+		t.Errorf("pruned %v", pruned)
 	}
 	n.awaitHolds("t", span(0, 15)) // with what the undone history had erased
 }
@@ -137,9 +136,8 @@ func TestAServerThatTakesOverABackupResumesByItself(t *testing.T) {
 	n := newNode(t, original.bucket, append(withBackup, "--backup-every=100ms")...)
 	n.SetBackupDisk(original.BackupDisk())
 	n.started().produce("t", 0, 5)
-	if st := n.awaitUploaded("t"); st.UnknownFiles != 2 {
-		t.Errorf("%+v", st)
-	}
+	n.awaitUploaded("t")
+	n.await("t", "the undone files are unknown", func(st tier.Status) bool { return st.UnknownFiles == 2 })
 }
 
 func TestARepairsGapsArePassedOver(t *testing.T) {
@@ -181,24 +179,18 @@ func TestADeletedTopicIsNotForgottenInAnotherStore(t *testing.T) {
 	n := start(t, "--tier-keep-deleted=1h").withFiles(2)
 	n.client.MustDo(t, "DELETE", "/broker/topics/t", "")
 	n.settle()
-	before := n.bucket.snapshot()
-	for _, name := range n.files("t") {
-		n.bucket.remove(name)
-	}
+	mount := n.bucket.unmount()
 	n.restart()
+	n.awaitState("witness", tier.StatePaused)
 	n.Pass(time.Hour)
-	n.settle()
 	if st := n.Tiers().Glance(n.Broker())[0]; !st.Deleted || st.State != tier.StatePaused {
 		t.Fatalf("%+v", st)
 	}
-	for name, data := range before {
-		n.bucket.set(name, data)
-	}
-	n.restart()
+	mount()
 	n.awaitHolds("t", nil)
 }
 
-func TestAnInterruptedDeletionDoesNotLookLikeAnotherStore(t *testing.T) {
+func TestAnInterruptedDeletionIsFinished(t *testing.T) {
 	n := start(t, "--tier-keep-deleted=0").withFiles(1)
 	n.bucket.intercept(func(ctx context.Context, verb, name string, do func() error) error {
 		err := do()
@@ -229,7 +221,7 @@ func TestAnInterruptedErasureOutlastsTheRemovalOfAnOlderNote(t *testing.T) {
 		}
 		return frozen(ctx, verb, name, do)
 	})
-	n.Tiers().BeginErasing()
+	n.Tiers().BeginErasing(n.Broker().Engine(), "")
 	n.awaitHolds("t", nil)
 	testkit.Must(t, n.Kill())
 	n.bucket.intercept(nil)

@@ -16,8 +16,8 @@ import (
 
 const dayMs = uint64(24 * time.Hour / time.Millisecond)
 
-// The lengths of the random parts of names. They keep apart the files of topics that had the same name, of clusters
-// that share a store, and of histories that have forked.
+// The lengths of the random parts of names. They keep apart the files of topics that had the same name, and of
+// histories that have forked.
 const (
 	folderRandomBytes = 6
 	fileRandomBytes   = 8
@@ -27,7 +27,7 @@ func randomText(n int) string { return strings.ToLower(rand.Text()[:n]) }
 
 // newManifest is that of a topic without files.
 func newManifest(b *broker.Broker, t *engine.Topic) *engine.Manifest {
-	folder := t.Name() + "/" + randomText(folderRandomBytes)
+	folder := t.Name() + "/" + ownerOf(b).ID + "-" + randomText(folderRandomBytes)
 	return &engine.Manifest{Topic: t.ID(), Name: t.Name(), Folder: folder, Branch: b.Branch()}
 }
 
@@ -37,23 +37,42 @@ func newFileName(number, storedMs uint64) string {
 	return fmt.Sprintf("day=%s/%010d-%s.parquet", day, number, randomText(fileRandomBytes))
 }
 
-var fileNameForm = regexp.MustCompile(`^(day=\d+-\d\d-\d\d/(\d{10,19})-[a-z0-9]+\.parquet)(\.[A-Z0-9]+\.tmp)?$`)
+var fileNameForm = regexp.MustCompile(`^(day=\d+-\d\d-\d\d/)(\.?)((\d{10,19})-[a-z0-9]+\.parquet)(\.[A-Z0-9]+\.tmp)?$`)
 
 // parseFileName recognizes a name of newFileName, and that of a write to it which a directory has not completed.
 func parseFileName(name string) (file string, number uint64, ours bool) {
 	match := fileNameForm.FindStringSubmatch(name)
-	if match == nil {
+	if match == nil || (match[2] != "" && match[5] == "") {
 		return "", 0, false
 	}
-	number, _ = strconv.ParseUint(match[2], 10, 64) // 19 digits fit
-	return match[1], number, true
+	number, _ = strconv.ParseUint(match[4], 10, 64) // 19 digits fit
+	return match[1] + match[3], number, true
+}
+
+// parsePath is parseFileName for a name in the store.
+func parsePath(path string) (folder, file string, number uint64, ours bool) {
+	if parts := strings.SplitN(path, "/", 3); len(parts) == 3 {
+		if file, number, ours = parseFileName(parts[2]); ours {
+			folder = parts[0] + "/" + parts[1]
+		}
+	}
+	return folder, file, number, ours
+}
+
+// makerOf is the id of the log that has made a folder, or "" if its name has none.
+func makerOf(folder string) string {
+	_, name, _ := strings.Cut(folder, "/")
+	if id, _, hasID := strings.Cut(name, "-"); hasID {
+		return id
+	}
+	return ""
 }
 
 // pathOf is the name in the store of something in a manifest's folder.
 func pathOf(m *engine.Manifest, name string) string { return m.Folder + "/" + name }
 
 // forked reports that the log was restored or cut since a manifest's owner wrote it. That server may still run.
-func forked(b Log, m *engine.Manifest) bool { return m.Branch != b.Branch() }
+func forked(b *broker.Broker, m *engine.Manifest) bool { return m.Branch != b.Branch() }
 
 // wasRestored reports that the log has had another branch, whose server may have written to the same folders.
 func wasRestored(b *broker.Broker) bool {

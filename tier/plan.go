@@ -123,6 +123,22 @@ func (p plan) order() []int {
 	return append(due, others...)
 }
 
+// urgency is 0 unless an upload is due, or a local limit is exceeded. It is above 1 if retention is near, because that
+// loses messages. Otherwise it rises with the share of the local limit, or of a few files, that is taken.
+func (p plan) urgency(m *engine.Manifest) float64 {
+	if p.dueIn() > 0 && !p.exceedsLocalBytes(m) {
+		return 0
+	}
+	if used := p.retentionUsed(); used >= riskWhenStalled {
+		return 1 + used
+	}
+	share := float64(p.backlog.bytes()) / float64(batchFiles*p.fileBytes)
+	if p.local.LocalBytes > 0 {
+		share = max(share, float64(p.backlog.localBytes(m))/float64(p.local.LocalBytes))
+	}
+	return share / (1 + share)
+}
+
 // lagMs is the age of the oldest message that waits.
 func (p plan) lagMs() uint64 {
 	if ms := p.backlog.oldestMs(); ms != 0 {

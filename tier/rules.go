@@ -83,70 +83,8 @@ func beginAtFloors(c *broker.Call, t *engine.Topic, withFolder bool) error {
 	return err
 }
 
-// Resume lets paused topics go on, deleted ones too, and returns how many there were. The leader then lists their
-// folders, and uploads again what is missing there and still in the log.
-func (s *Service) Resume(c *broker.Call, topicOrGlob string) (topics int, err error) {
-	all, err := s.manifestsOf(c, topicOrGlob)
-	if err != nil || len(all) == 0 {
-		return 0, err
-	}
-	if err := prepare(c, nil, false); err != nil { // a repair may have lost the runner's definition
-		return 0, err
-	}
-	tm, err := s.awaitTerm(c)
-	if err != nil {
-		return 0, err
-	}
-	for _, m := range all {
-		paused := forked(c.Broker(), m) || tm.factsOf(m).folder.paused != ""
-		if err := tm.resume(c, m); err != nil {
-			return topics, err
-		}
-		if paused {
-			topics++
-		}
-	}
-	return topics, nil
-}
-
-func (tm *term) resume(c *broker.Call, m *engine.Manifest) error {
-	tm.topic(m).learn(func(f *facts) { f.resumed, f.folder.paused = true, "" })
-	defer tm.work.Ring()
-	return untilSettled(func() error {
-		m := c.Engine.Manifest(m.Topic)
-		if m == nil || !forked(c.Broker(), m) {
-			return nil
-		}
-		next := *m
-		next.Branch = c.Broker().Branch()
-		_, err := c.PutManifest(m.Topic, m, &next, nil)
-		return err
-	})
-}
-
-// resumeAfterTakeOver resumes the topics that were running when the backup was made. One that an earlier restore had
-// paused stays so: its owner is not the server that has given way.
-func (s *Service) resumeAfterTakeOver(c *broker.Call, tm *term) error {
-	if !s.options.TookOver {
-		return nil
-	}
-	b, former := c.Broker(), ""
-	for _, epoch := range slices.Backward(b.NumberedEpochs()) {
-		if former = epoch.Branch; former != b.Branch() {
-			break
-		}
-	}
-	for m := range c.Engine.Manifests() {
-		if m.Branch == former && m.Branch != "" && forked(b, m) { // a repair's new head has no branch
-			if err := tm.resume(c, m); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// manifestsOf returns those of the topics with a name or a pattern, for a call that changes the store.
+// manifestsOf returns those of the topics with a name or a pattern, for a call that changes the store. A name must be
+// that of a topic or of a folder.
 func (s *Service) manifestsOf(c *broker.Call, topicOrGlob string) (all []*engine.Manifest, _ error) {
 	if err := c.Confirm(); err != nil {
 		return nil, err
@@ -159,7 +97,9 @@ func (s *Service) manifestsOf(c *broker.Call, topicOrGlob string) (all []*engine
 			all = append(all, m)
 		}
 	}
-	if _, isGlob := engine.CutGlob(topicOrGlob); all == nil && !isGlob {
+	hasName := func(st Status) bool { return st.Topic == topicOrGlob }
+	_, isGlob := engine.CutGlob(topicOrGlob)
+	if all == nil && !isGlob && !slices.ContainsFunc(s.forgottenStatuses(s.term.Load()), hasName) {
 		_, err := c.Topic(topicOrGlob)
 		return nil, err
 	}

@@ -11,83 +11,108 @@ import (
 	"ayder/internal/backoff"
 )
 
-// The pause of a topic whose turn has failed doubles from the first of these to the second. While the store fails, the
-// runner also pauses after each turn, up to the third, so that many topics make no more requests than one.
+// The pause of a topic whose turn has failed doubles from the first of these to the second. While the store fails, a
+// runner also pauses after each turn, up to the third, so that many topics make no more requests than a few.
 const (
 	retryPauseMin = 100 * time.Millisecond
 	retryPauseMax = 30 * time.Second
 	storePauseMax = 5 * time.Second
 )
 
-// runner makes all requests to the store. It belongs to one goroutine.
+// runner works for one topic at a time, whose turn it has. It belongs to one goroutine.
 type runner struct {
 	*Service
-	term   *term
-	report *broker.Runner
+	term   *term // nil on a follower
 	call   *broker.Call
 	ctx    context.Context
 	broker *broker.Broker
 	engine *engine.Engine
 
-	beganAt     uint64 // by StampMs
 	storePauses backoff.Exponential
-	dueAt       time.Duration // the earliest that a turn of this round has asked for
-	diskLow     *bool         // nil until a turn of this round has asked
+	heldBytes   int64 // its part of counters.workingBytes
+
+	// Of the turn.
+	dueAt      time.Duration // the earliest that a duty has asked for
+	ownedUntil time.Duration // by Service.steady
+	requested  bool          // it has used the store
 }
 
-func newRunner(s *Service, tm *term, r *broker.Runner) *runner {
+// newRunner returns a runner whose calls end with ctx, or with stop.
+func (s *Service) newRunner(ctx context.Context, tm *term, log Log) (r *runner, stop func()) {
+	c, stop := ownCall(ctx, log)
 	return &runner{
-		Service: s, term: tm, report: r, call: r.Call, ctx: r.Context(), broker: r.Broker(), engine: r.Engine,
+		Service: s, term: tm, call: c, ctx: ctx, broker: c.Broker(), engine: c.Engine,
 		storePauses: backoff.Exponential{Min: retryPauseMin, Max: storePauseMax},
-	}
+	}, stop
 }
 
-func (r *runner) run() {
-	r.beganAt = r.broker.StampMs()
+// work serves the topics that a queue hands out, until the term ends.
+func (r *runner) work(turns <-chan *topic, q *queue) {
 	for {
 		select {
 		case <-r.ctx.Done():
 			return
-		case p := <-r.term.prunings:
-			r.servePruning(p)
-			r.term.work.Ring()
-		case <-r.term.work:
-			r.round()
+		case t := <-turns:
+			r.during(t, nil, func() { r.serve(t, q.report) })
+			select {
+			case q.ended <- t:
+			case <-r.ctx.Done():
+			}
 		}
 	}
 }
 
-// round gives each topic one turn, and arranges for the next round.
-func (r *runner) round() {
-	r.dueAt, r.diskLow = never, nil
-	failing := false
-	for m := range r.engine.Manifests() {
-		if r.ctx.Err() != nil {
-			return
-		}
-		t := r.term.topic(m)
-		if r.steady() >= t.retryAt || t.known().erasureTried != r.term.erasures.Load() {
-			r.serve(t)
-		}
-		if t.known().failure != "" {
-			failing, r.dueAt = true, min(r.dueAt, t.retryAt)
-		}
+// during runs work as a topic's turn, unless the runner ends or gives up first.
+func (r *runner) during(t *topic, giveUp <-chan time.Time, work func()) {
+	select {
+	case t.turn <- struct{}{}:
+	case <-giveUp:
+		return
+	case <-r.ctx.Done():
+		return
 	}
-	if !failing {
-		r.storeWorks()
-	}
-	if r.dueAt <= r.steady() {
-		r.term.work.Ring()
-	}
-	if was := r.term.dueAt.Swap(int64(r.dueAt)); int64(r.dueAt) < was-int64(watchEvery) {
-		r.alarm.Ring()
-	}
+	r.dueAt, r.ownedUntil = never, 0
+	r.requested = false
+	work()
+	r.hold(0)
+	<-t.turn
 }
 
-// wakeIn asks for a round after some time at the latest.
+// hold says how much memory the work at hand takes.
+func (r *runner) hold(bytes int64) {
+	r.stats.workingBytes.Add(bytes - r.heldBytes)
+	r.heldBytes = bytes
+}
+
+// own returns nil if the runner may change the store. It asks at a turn's first change, and then every few seconds.
+func (r *runner) own() error {
+	if r.steady() < r.ownedUntil {
+		return nil
+	}
+	return r.stillOwn()
+}
+
+// stillOwn asks anew. It comes before the log relies on what was done, which must have been in the right store.
+func (r *runner) stillOwn() error {
+	r.ownedUntil = 0
+	if err := r.confirm(); err != nil {
+		return err
+	}
+	r.ownedUntil = r.steady() + lookEvery
+	return nil
+}
+
+func (r *runner) confirm() error {
+	if r.term == nil {
+		return r.confirmAsFollower()
+	}
+	return r.term.keeper.confirm(r.ctx)
+}
+
+// wakeIn asks for the topic's next turn after some time at the latest.
 func (r *runner) wakeIn(d time.Duration) { r.dueAt = min(r.dueAt, r.steady()+min(d, never/2)) }
 
-// period numbers the present among periods that count from 1970, and asks for a round when the next one begins.
+// period numbers the present among periods that count from 1970, and asks for a turn when the next one begins.
 func (r *runner) period(length time.Duration) uint64 {
 	now, ms := r.broker.StampMs(), uint64(length.Milliseconds())
 	r.wakeIn(max(milliseconds(ms-now%ms), watchEvery))
@@ -95,37 +120,31 @@ func (r *runner) period(length time.Duration) uint64 {
 }
 
 // serve gives a topic its turn, and keeps the outcome.
-func (r *runner) serve(t *topic) {
-	requests, erasures := r.stats.requests.Load(), r.term.erasures.Load()
-	defer t.learn(func(f *facts) { f.erasureTried = erasures })
-	before := r.engine.Manifest(t.id)
+func (r *runner) serve(t *topic, report *broker.Runner) {
+	erasures, before := r.term.erasures.Load(), r.engine.Manifest(t.id)
 	err := r.turn(t)
-	r.stats.workingBytes.Store(0)
+	r.hold(0)
+	failed := err != nil && err != errPaused && !errors.Is(err, broker.ErrManifestChanged)
 	switch {
 	case r.ctx.Err() != nil:
-	case errors.Is(err, broker.ErrManifestChanged):
-		r.wakeIn(0)
+	case failed:
+		r.fail(t, err, hasAdvanced(before, r.engine.Manifest(t.id)), erasures, report)
+		return
 	case err != nil && err != errPaused:
-		r.fail(t, err, hasAdvanced(before, r.engine.Manifest(t.id)))
+		r.wakeIn(0)
 	default:
-		if t.known().failure != "" {
-			r.options.Logger.Info("tiering works again", "topic", r.nameOf(t))
-			t.learn(func(f *facts) { f.failure = "" })
-			t.pauses.Reset()
-		}
-		if r.stats.requests.Load() != requests {
-			r.storeWorks()
-			r.report.Count(1, 0)
-		}
+		r.succeed(t, report)
 	}
+	t.dueAt = r.dueAt
+	t.learn(func(f *facts) { f.erasureTried = erasures })
 }
 
 // duty is one kind of work for a topic. It makes a few requests at most, and calls wakeIn if it has more to do.
 type duty func(*runner, *topic, *engine.Manifest) error
 
 var duties = []duty{
-	(*runner).listIfDue, (*runner).finishPending, (*runner).beginErasure, (*runner).sweep, (*runner).replaceMissing,
-	(*runner).upload, (*runner).evict, (*runner).scrub, (*runner).dropIfEmpty,
+	(*runner).listIfDue, (*runner).finishPending, (*runner).upload, (*runner).evict, (*runner).beginErasure,
+	(*runner).sweep, (*runner).replaceMissing, (*runner).scrub, (*runner).dropIfEmpty,
 }
 
 // turn does each duty once. One that fails does not keep the others from their work, unless the store is away: a
@@ -137,10 +156,10 @@ func (r *runner) turn(t *topic) (failure error) {
 			break
 		}
 		err := do(r, t, m)
-		if failure == nil {
+		if failure == nil || (failure == errPaused && err != nil) {
 			failure = err
 		}
-		if errors.Is(err, objstore.ErrUnavailable) || (err != nil && !t.listed) {
+		if errors.Is(err, objstore.ErrUnavailable) {
 			break
 		}
 	}
@@ -152,31 +171,41 @@ func hasAdvanced(before, after *engine.Manifest) bool {
 	return before != nil && after != nil && (after.Next > before.Next || after.Evicted > before.Evicted)
 }
 
+func (r *runner) succeed(t *topic, report *broker.Runner) {
+	if t.known().failure != "" {
+		r.options.Logger.Info("tiering works again", "topic", r.nameOf(t))
+		t.learn(func(f *facts) { f.failure = "" })
+		t.pauses.Reset()
+		r.Wake() // for a round, which finds whether any topic still fails
+	}
+	if r.requested {
+		r.storePauses.Reset()
+		report.Report(broker.RunnerRunning, "")
+		report.Count(1, 0)
+	}
+}
+
 // fail makes no pause after a turn that has advanced, or a duty that keeps failing would let the disk fill.
-func (r *runner) fail(t *topic, err error, advanced bool) {
+func (r *runner) fail(t *topic, err error, advanced bool, erasures uint64, report *broker.Runner) {
 	reason, was := err.Error(), t.known().failure
-	t.learn(func(f *facts) { f.failure = reason })
+	t.learn(func(f *facts) { f.failure, f.erasureTried = reason, erasures })
 	t.retryAt = r.steady()
 	if !advanced {
 		t.retryAt += t.pauses.Next()
 	}
+	t.dueAt = t.retryAt
 	r.stats.failures.Add(1)
-	r.report.Count(0, 1)
+	report.Count(0, 1)
 	if _, ofStore := errors.AsType[storeError](err); !ofStore {
 		if was == "" {
 			r.options.Logger.Warn("tiering is failing", "topic", r.nameOf(t), "error", err)
 		}
 		return
 	}
-	r.report.Report(broker.RunnerFailing, reason)
+	report.Report(broker.RunnerFailing, reason)
 	if !advanced {
 		r.storePauses.Wait(r.ctx)
 	}
-}
-
-func (r *runner) storeWorks() {
-	r.storePauses.Reset()
-	r.report.Report(broker.RunnerRunning, "")
 }
 
 func (r *runner) nameOf(t *topic) string {

@@ -15,21 +15,11 @@ const (
 	StateOff         = "off"         // nothing is uploaded, but it may have files
 	StateRunning     = "running"     // it is uploaded when it is due
 	StateFailing     = "failing"     // the leader tries again by itself
-	StatePaused      = "paused"      // its folder is left alone until it is resumed
+	StatePaused      = "paused"      // the store is left alone until the operator resumes
 	StateUnsupported = "unsupported" // a pattern matches it, but it cannot be tiered
 )
 
-const (
-	reasonNoStore = "the leader has no tier store: start every node with --tier-to"
-	reasonForked  = "the log was restored or cut, and the original server may still use these files: " +
-		"once it does not, run ayder topic tier TOPIC --resume. Before you prune: " + warningOriginal
-	reasonSecondWriter = "its folder has newer files than this log knows, so this data directory is probably a copy: " +
-		"once no other server uses them, run ayder topic tier TOPIC --resume. Before you prune: " + warningOriginal
-	warningOriginal = "unknown files may be the only copy of messages that the original server has evicted"
-
-	reasonElsewhere = "none of its files is in the store: check that --tier-to is the same place on every node, " +
-		"and run ayder topic tier TOPIC --resume, which uploads what the log still has"
-)
+const reasonNoStore = "the leader has no tier store: start every node with --tier-to"
 
 // From these shares of a limit of retention on, waiting messages are at risk. An upload is due at a half.
 const (
@@ -55,6 +45,7 @@ type Status struct {
 	EvictedBytes     uint64 `json:"evicted_bytes"`
 	Evicted          bool   `json:"evicted"`                 // at some time, so it cannot be turned off
 	EvictionHeld     string `json:"eviction_held,omitempty"` // why what is due is not evicted; may name the store
+	Expiring         string `json:"expiring,omitempty"`      // why the store will delete what is evicted; likewise
 
 	Files        uint64 `json:"files"`
 	Bytes        uint64 `json:"bytes"`                    // of the files as they were first uploaded
@@ -82,6 +73,7 @@ type Status struct {
 // PartitionStatus is how far a partition is uploaded.
 type PartitionStatus struct {
 	Partition      uint32 `json:"partition"`
+	FirstOffset    uint64 `json:"first_offset"`    // the messages below it are deleted, although files may have them
 	UploadedOffset uint64 `json:"uploaded_offset"` // the messages below it are uploaded, or were deleted
 	NextOffset     uint64 `json:"next_offset"`
 	LocalOffset    uint64 `json:"local_offset"` // the log has the messages from here on
@@ -137,7 +129,7 @@ func (s *Service) Status(c *broker.Call, t *engine.Topic) (Status, error) {
 			uploaded = firstWaiting(c.Engine, m, p)
 		}
 		local := max(p.Floor(), c.Engine.LocalFloor(p.Stream()))
-		st.Partitions = append(st.Partitions, PartitionStatus{uint32(i), uploaded, p.Next(), local})
+		st.Partitions = append(st.Partitions, PartitionStatus{uint32(i), p.Floor(), uploaded, p.Next(), local})
 	}
 	return st, nil
 }
@@ -163,6 +155,7 @@ func (s *Service) Glance(b *broker.Broker) (all []Status) {
 			add(nil, m)
 		}
 	}
+	all = append(all, s.forgottenStatuses(s.term.Load())...)
 	slices.SortStableFunc(all, func(a, b Status) int { return strings.Compare(a.Topic, b.Topic) })
 	return all
 }
@@ -177,12 +170,15 @@ func (s *Service) status(b *broker.Broker, t *engine.Topic, m *engine.Manifest, 
 		st.Files, st.Bytes = m.Files, m.Bytes
 		st.SkippedMessages = m.Skipped
 		if s.HasStore() {
-			st.Location = strings.TrimSuffix(s.options.URL, "/") + "/" + m.Folder
+			st.Location = s.locationOf(m.Folder)
 		}
 		folder := known.folder
 		st.MissingFiles, st.Missing = uint64(len(folder.missing)+len(folder.lost)), folder.shown
 		st.LostFiles, st.Evicted = uint64(len(folder.lost)), m.HasEvicted()
-		st.UnknownFiles, st.Unknown = folder.unknownFiles, folder.unknown[:min(len(folder.unknown), namesShown)]
+		st.Expiring = folder.expiring
+		if st.State != StatePaused { // or they are the owner's
+			st.UnknownFiles, st.Unknown = folder.unknownFiles, folder.unknown[:min(len(folder.unknown), namesShown)]
+		}
 	}
 	if t == nil {
 		return st
@@ -223,15 +219,27 @@ func (s *Service) status(b *broker.Broker, t *engine.Topic, m *engine.Manifest, 
 	return st
 }
 
+func (s *Service) locationOf(folder string) string {
+	return strings.TrimSuffix(s.options.URL, "/") + "/" + folder
+}
+
+// whyPaused says why a folder, which may be nil, must be left alone. Only the leader knows every reason.
+func (s *Service) whyPaused(b *broker.Broker, m *engine.Manifest) string {
+	if tm := s.term.Load(); tm != nil && tm.keeper.paused() != "" {
+		return tm.keeper.paused()
+	} else if m != nil && forked(b, m) {
+		return reasonForked
+	}
+	return ""
+}
+
 func (s *Service) state(b *broker.Broker, t *engine.Topic, m *engine.Manifest, known facts) (state, reason string) {
 	rule, on := ruleOf(b.Engine(), t)
-	switch {
-	case m != nil && forked(b, m):
-		return StatePaused, reasonForked
+	switch paused := s.whyPaused(b, m); {
+	case paused != "" && (on || m != nil):
+		return StatePaused, paused
 	case !s.HasStore() && (on || hasFiles(m)):
 		return StateFailing, reasonNoStore
-	case known.folder.paused != "":
-		return StatePaused, known.folder.paused
 	case known.failure != "" && (m != nil || (on && hasHadMessages(t))):
 		return StateFailing, known.failure
 	case on:

@@ -29,10 +29,18 @@ func (s *Service) request(verb, path string, err error) error {
 	return nil
 }
 
+func (r *runner) request(verb, path string, err error) error {
+	r.requested = true
+	return r.Service.request(verb, path, err)
+}
+
 // put writes a file. With once, an error may be objstore.ErrExists, but some stores replace the file instead.
 func (r *runner) put(m *engine.Manifest, name string, data []byte, once bool) error {
+	if err := r.own(); err != nil {
+		return err
+	}
 	path := pathOf(m, name)
-	r.stats.workingBytes.Store(2 * int64(len(data))) // a directory takes a copy
+	r.hold(2 * int64(len(data))) // a directory takes a copy
 	err := r.request("write", path, r.options.Store.Put(r.ctx, path, data, once))
 	if err == nil {
 		r.stats.uploads.Add(1)
@@ -41,8 +49,10 @@ func (r *runner) put(m *engine.Manifest, name string, data []byte, once bool) er
 	return err
 }
 
-func (r *runner) delete(m *engine.Manifest, name string) error {
-	path := pathOf(m, name)
+func (r *runner) delete(path string) error {
+	if err := r.own(); err != nil {
+		return err
+	}
 	err := r.request("delete", path, r.options.Store.Delete(r.ctx, path))
 	if err == nil {
 		r.stats.deleted.Add(1)
@@ -50,10 +60,11 @@ func (r *runner) delete(m *engine.Manifest, name string) error {
 	return err
 }
 
-// files reads one of this node's own files with one request, although the last message may have made it too large.
+// files reads the rows of one of this node's own files with one request, although the last message may have made
+// it too large.
 func (r *runner) files() fileSource {
 	window := int64(r.options.FileBytes + max(r.options.FileBytes/4, parquetfile.TailBytes))
-	r.stats.workingBytes.Store(window + int64(groupCopies*r.groupBytes))
+	r.hold(window + int64(groupCopies*r.groupBytes))
 	return fileSource{r.ctx, r.options.Store, window, r.request}
 }
 
@@ -169,7 +180,7 @@ func (r *runner) replace(m *engine.Manifest, name string, data []byte) (err erro
 func (f *storedFile) mustBe(data []byte) error {
 	for start := int64(0); start < int64(len(data)); start += f.source.windowBytes {
 		want := data[start:min(start+f.source.windowBytes, int64(len(data)))]
-		if got, err := f.bytesAt(start, int64(len(want))); err != nil {
+		if got, err := f.bytesAt(start, int64(len(want)), 0); err != nil {
 			return err
 		} else if !bytes.Equal(got, want) {
 			return storeError{fmt.Errorf("%s differs from what was written", f.Name)}

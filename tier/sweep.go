@@ -20,7 +20,6 @@ const (
 type removal struct {
 	floors  floors
 	erasure *erasure // nil for a note
-	follows bool     // one that was interrupted, and may have deleted more
 
 	next, end    uint64 // the entries that are left to look at
 	first        uint64 // the entries before this one are no longer needed
@@ -40,18 +39,15 @@ func (r *runner) sweep(t *topic, m *engine.Manifest) (err error) {
 	if t.removal == nil {
 		return err
 	}
-	if err := r.prepareFolder(t, m); err != nil {
+	if err := r.own(); err != nil {
 		return err
 	}
-	if !m.Deleting && t.removal.next < t.removal.end {
-		if err := r.checkOnlyWriter(t, m, t.known().folder.unknown); err != nil {
-			return err
-		}
-		if m, err = r.change(m, func(next *engine.Manifest) { next.Deleting = true }); err != nil {
-			return err
-		}
-	}
-	if err := r.removeSome(t, m); err != nil {
+	before := *t.removal
+	err = r.removeSome(t, m)
+	if doubt := r.stillOwn(); doubt != nil { // what was deleted may have been in another store
+		*t.removal = before
+		return doubt
+	} else if err != nil {
 		return err
 	}
 	r.wakeIn(0)
@@ -102,7 +98,7 @@ func (r *runner) dueNote(m *engine.Manifest) (below floors, due bool) {
 func (r *runner) newRemoval(m *engine.Manifest, below floors) (*removal, error) {
 	// Gone is above what is needed if a repair has lost a floor.
 	below = below.raisedTo(m.Gone).loweredTo(neededFloors(r.engine, m).uploaded(m))
-	rm := &removal{floors: below, follows: m.Deleting, next: m.First, end: m.Next, first: m.First}
+	rm := &removal{floors: below, next: m.First, end: m.Next, first: m.First}
 	untouched, err := entries{r.call, m}.search(rm.floors.precede)
 	if err != nil {
 		return nil, err
@@ -127,7 +123,7 @@ func (r *runner) removeSome(t *topic, m *engine.Manifest) (err error) {
 			return true, nil
 		}
 		if !floors(m.Gone).cover(f) {
-			if err := r.delete(m, f.Name); err != nil {
+			if err := r.delete(pathOf(m, f.Name)); err != nil {
 				return false, err
 			}
 			left--
@@ -149,10 +145,9 @@ func (r *runner) removeSome(t *topic, m *engine.Manifest) (err error) {
 func (r *runner) logRemoval(t *topic, m *engine.Manifest) error {
 	rm := t.removal
 	t.removal = nil // if the command's outcome is unknown, its files must not be counted twice
-	allDead := !endFloors(m).exceed(neededFloors(r.engine, m))
 	_, err := r.change(m, func(next *engine.Manifest) {
 		next.Gone, next.First = rm.floors.raisedTo(m.Gone), rm.first
-		next.Deleting = rm.follows && allDead && endFloors(m).exceed(next.Gone) // an erasure may have left no file
+		next.Deleting = false
 		next.Files -= min(rm.files, m.Files)
 		next.Bytes -= min(rm.bytes, m.Bytes)
 		next.Notes = slices.DeleteFunc(slices.Clone(m.Notes), func(note engine.TierNote) bool {
@@ -183,7 +178,10 @@ func (r *runner) dropIfEmpty(t *topic, m *engine.Manifest) error {
 	if r.engine.TopicByID(t.id) != nil || hasFiles(m) {
 		return nil
 	}
-	if err := r.prepareFolder(t, m); err != nil || !t.known().folder.holdsOnlyKnown() {
+	if err := r.own(); err != nil {
+		return err
+	}
+	if err := r.listOnce(t, m); err != nil || !t.known().folder.holdsOnlyKnown() {
 		return err
 	}
 	_, err := r.call.PutManifest(m.Topic, m, nil, nil)

@@ -105,12 +105,13 @@ func TestEraseDeletesAndRewritesAtOnce(t *testing.T) {
 		t.Errorf("%v: %s", n.files("t"), kept)
 	}
 	n.mustHold("t", span(15, 30))
-	requests := n.Tiers().Stats().Requests
-	if kept := n.erase(); kept != "" || n.Tiers().Stats().Requests != requests {
-		t.Errorf("again, with %d requests: %s", n.Tiers().Stats().Requests-requests, kept)
+	requests := func() int { return n.bucket.count("get") + n.bucket.count("put") + n.bucket.count("delete") }
+	before := requests()
+	if kept := n.erase(); kept != "" || requests() != before {
+		t.Errorf("again, with %d requests for files: %s", requests()-before, kept)
 	}
 	n.client.MustDo(t, "DELETE", "/broker/topics/t", "")
-	if kept := n.erase(); kept != "" || len(n.bucket.names()) > 0 || n.Tiers().Glance(n.Broker()) != nil {
+	if kept := n.erase(); kept != "" || n.bucket.size() > 0 || n.Tiers().Glance(n.Broker()) != nil {
 		t.Errorf("%v: %s", n.bucket.names(), kept)
 	}
 }

@@ -9,32 +9,28 @@ import (
 	"time"
 
 	"ayder/broker"
-	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/backoff"
 	"ayder/internal/clock"
 )
 
-const (
-	// runnerWaitMax is how long a call waits for the runner, which may be busy with a store that does not answer.
-	runnerWaitMax    = 20 * time.Second
-	termPollInterval = 5 * time.Millisecond
-)
-
-var errBusy = problem.TierUnavailable.With("the leader is not ready, or is waiting for the store; try again")
-
 // term is what a leader knows beyond the log. The next leader finds all of it out again.
 type term struct {
-	work     clock.Alarm   // has the runner make a round
-	prunings chan *pruning // for the runner
-	ctx      context.Context
+	ctx     context.Context
+	keeper  *keeper
+	work    clock.Alarm // has the queue make a round
+	search  clock.Alarm // has the store searched for forgotten folders
+	beganAt uint64      // by StampMs
 
-	dueAt      atomic.Int64           // by Service.steady: when the runner has work even if nothing is written
+	forgotten  atomic.Pointer[[]forgotten]
+	relistings atomic.Uint64          // of all folders, that were asked for
+	dueAt      atomic.Int64           // by Service.steady: when a runner has work even if nothing is written
 	erasures   atomic.Uint64          // that were asked for
+	diskLow    atomic.Pointer[bool]   // nil until a runner has asked, since the watcher's last look
 	refusal    atomic.Pointer[string] // why the watcher's last look could not make a manifest, or nil
 	topicBytes atomic.Int64           // the watcher's estimate of topics
 
-	givingUp sync.Mutex // is held by the one call of GiveUp that may have a file in memory
+	erasing sync.Mutex // is held while erasures rises
 
 	mu     sync.Mutex
 	topics map[uint32]*topic // of those that have a manifest
@@ -47,12 +43,16 @@ type topic struct {
 	mu    sync.Mutex
 	facts facts
 
-	// The rest is the runner's own.
-	pauses   backoff.Exponential
-	retryAt  time.Duration     // by Service.steady, after a failure
+	placeInQueue
+
+	// The rest belongs to the runner that has put something into turn. The queue reads the times between its turns.
+	turn           chan struct{}
+	dueAt, retryAt time.Duration // by Service.steady; the second after a failure
+	pauses         backoff.Exponential
+
 	listed   bool              // in this term
 	listedAt uint64            // by StampMs
-	accepted bool              // it was resumed in this term, whatever is in its folder
+	relisted uint64            // of term.relistings
 	verified map[uint64]uint64 // the sizes of the files that it has read or rewritten, by number
 	removal  *removal          // under way
 
@@ -70,11 +70,10 @@ type facts struct {
 	failure  string // of the last turn
 	held     string // why the last eviction could not be made
 	encoding bool   // messages that retention deletes now may be in the file already
-	resumed  bool   // since the last listing
-	replaced uint64 // files that GiveUp has written since the last listing began
 
 	// Of term.erasures: those that the runner is done with, and those that had been asked for before its last turn.
 	erasures, erasureTried uint64
+	confirmed              uint64 // the last one that may take the topic's archive
 	unerasable             string // why the last one has left deleted messages
 
 	lastUploadMs uint64
@@ -87,46 +86,73 @@ func (s *Service) Run(r *broker.Runner) error {
 	if err := r.Confirm(); err != nil {
 		return err
 	}
+	if s.options.TookOver {
+		if err := inherit(r.Call); err != nil {
+			return err
+		}
+	}
 	tm := &term{
-		work: clock.NewAlarm(), prunings: make(chan *pruning), ctx: r.Context(), topics: map[uint32]*topic{},
+		ctx: r.Context(), work: clock.NewAlarm(), search: clock.NewAlarm(), beganAt: r.Broker().StampMs(),
+		topics: map[uint32]*topic{},
+	}
+	tm.keeper = &keeper{
+		Service: s, term: tm, call: r.Call, place: s.options.Place(), tick: clock.NewAlarm(),
+		questions: make(chan question),
 	}
 	s.term.Store(tm)
 	defer s.term.Store(nil)
-	if err := s.resumeAfterTakeOver(r.Call, tm); err != nil {
-		return err
-	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
+	if s.options.TookOver {
+		tm.relistings.Add(1)
+	}
 	if s.HasStore() {
-		wg.Go(func() {
-			if s.options.Background != nil {
-				runtime.LockOSThread() // never unlocked, so that the thread ends with its priority
-				s.options.Background()
-			}
-			newRunner(s, tm, r).run()
-		})
+		s.startWork(&wg, tm, r)
 	}
 	s.watch(r.Context(), tm, r.Broker())
 	return nil
 }
 
-// awaitTerm waits for Run, which begins a moment after this node has begun to lead.
-func (s *Service) awaitTerm(c *broker.Call) (tm *term, err error) {
-	c.YieldTurn(func() {
-		for giveUp := time.After(runnerWaitMax); err == nil; {
-			if tm = s.term.Load(); tm != nil && tm.ctx.Err() == nil {
-				return
+func (s *Service) startWork(wg *sync.WaitGroup, tm *term, r *broker.Runner) {
+	wg.Go(func() { s.options.Clock.Every(tm.ctx, lookEvery, func(time.Time) { tm.keeper.tick.Ring() }) })
+	wg.Go(tm.keeper.run)
+	startRunner := func(work func(*runner)) {
+		wg.Go(func() {
+			if s.options.Background != nil {
+				runtime.LockOSThread() // never unlocked, so that the thread ends with its priority
+				s.options.Background()
 			}
-			select {
-			case <-time.After(termPollInterval):
-			case <-c.Cancelled():
-				err = errBusy
-			case <-giveUp:
-				err = errBusy
-			}
-		}
-	})
-	return tm, err
+			runner, stop := s.newRunner(tm.ctx, tm, r.Broker())
+			defer stop()
+			work(runner)
+		})
+	}
+	q := &queue{
+		Service: s, term: tm, report: r,
+		fairTurns: make(chan *topic), urgentTurns: make(chan *topic), ended: make(chan *topic),
+	}
+	wg.Go(q.run)
+	for range s.runners / 2 {
+		startRunner(func(r *runner) { r.work(q.fairTurns, q) })
+		startRunner(func(r *runner) { r.work(q.urgentTurns, q) })
+	}
+	startRunner((*runner).searchAfterTakeOvers)
+}
+
+// ownCall returns a call that ends with ctx, or with stop.
+func ownCall(ctx context.Context, log Log) (_ *broker.Call, stop func()) {
+	c, cancel := log.OwnCall()
+	detach := context.AfterFunc(ctx, cancel)
+	return c, func() {
+		detach()
+		cancel()
+	}
+}
+
+// relist has all folders listed again.
+func (tm *term) relist() {
+	tm.relistings.Add(1)
+	tm.work.Ring()
 }
 
 // topic returns what is known of a manifest, which at first is nothing.
@@ -135,7 +161,7 @@ func (tm *term) topic(m *engine.Manifest) *topic {
 	defer tm.mu.Unlock()
 	t := tm.topics[m.Topic]
 	if t == nil {
-		t = &topic{id: m.Topic, facts: facts{skipped: m.Skipped}}
+		t = &topic{id: m.Topic, turn: make(chan struct{}, 1), facts: facts{skipped: m.Skipped}}
 		t.pauses = backoff.Exponential{Min: retryPauseMin, Max: retryPauseMax}
 		t.evictPauses = t.pauses
 		tm.topics[m.Topic] = t

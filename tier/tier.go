@@ -3,13 +3,14 @@
 // for it.
 //
 // The log is the only record of what is in the store. Each topic has a manifest there: a head (engine.Manifest) and an
-// entry for each file (entries.go). Two goroutines of the leader work from it:
+// entry for each file (entries.go). These goroutines of the leader work from it:
 //
+//   - The keeper makes sure that the store is the right one, and that no copy of the log changes it too (owner.go).
 //   - The watcher measures what waits in each topic (watch.go, backlog.go). It never touches the store, so the status
 //     stays true while that hangs.
-//   - The runner makes all requests to the store, one at a time, and gives each topic a short turn (runner.go): it
-//     uploads (plan.go, encode.go, upload.go), evicts (evict.go), deletes (sweep.go), erases (erase.go), lists
-//     (listing.go), scrubs (faults.go) and prunes.
+//   - A few runners give each topic short turns, in the order of a queue (runner.go, queue.go). They upload (plan.go,
+//     encode.go, upload.go), evict (evict.go), delete (sweep.go), erase (erase.go), list (listing.go) and scrub
+//     (faults.go).
 //
 // A runner may outlive its term, and a request may take effect after it has failed. These rules make that harmless:
 //
@@ -29,7 +30,6 @@ import (
 
 	"ayder/backup/objstore"
 	"ayder/broker"
-	"ayder/engine"
 	"ayder/internal/budget"
 	"ayder/internal/clock"
 )
@@ -48,16 +48,28 @@ const (
 	groupBytesMin = 256 << 10
 )
 
+// The number of runners, each of which holds a file. It is a share of the first, within the other two.
+const (
+	runnersShare = 16
+	runnersMax   = 4
+	runnersMin   = 2
+)
+
 // Options are what a Service needs of its node.
 type Options struct {
 	Store       objstore.Store // nil: this node has none, and uploads nothing
 	URL         string         // of the store, for the status
 	KeepDeleted time.Duration  // for which a file outlives its messages
+	Reread      time.Duration  // within which each evicted file is read again; 0: only a sample is
 	FileBytes   int            // 0: the budget's share
 	Memory      budget.Budget
 
-	// TookOver says that this node has just been restored from a backup whose server has given way to it. The topics
-	// that the restore has paused then resume by themselves.
+	// Place is the same for two processes only if they have had the same data directory, so that one has ended.
+	Place func() string
+	Host  string // for people who read a claim
+
+	// TookOver says that this node has just been restored from a backup whose server has given way to it. It then asks
+	// for the store by itself.
 	TookOver bool
 
 	// DiskFull says whether producers are refused for lack of space. It does not block.
@@ -72,16 +84,16 @@ type Options struct {
 	Background func() // lowers the priority of the calling thread; may be nil
 }
 
-// Log is the part of broker.Broker that tells what a node has applied.
+// Log is the part of broker.Broker that erasing begins with.
 type Log interface {
-	Engine() *engine.Engine
-	Branch() string
+	OwnCall() (c *broker.Call, cancel func())
 }
 
 // Service is one node's part in tiering. Any goroutine may use it.
 type Service struct {
 	options    Options
 	groupBytes int
+	runners    int
 
 	term    atomic.Pointer[term] // nil unless this node leads
 	changed atomic.Bool          // since the watcher's last look began
@@ -94,7 +106,8 @@ type Service struct {
 func New(o Options) *Service {
 	o.FileBytes = cmp.Or(o.FileBytes, max(o.Memory.Share(fileBytesMax), fileBytesMin))
 	groupBytes := min(max(o.Memory.Share(groupBytesMax), groupBytesMin), o.FileBytes)
-	return &Service{options: o, groupBytes: groupBytes, alarm: clock.NewAlarm()}
+	runners := min(max(o.Memory.Share(runnersShare), runnersMin), runnersMax)
+	return &Service{options: o, groupBytes: groupBytes, runners: runners, alarm: clock.NewAlarm()}
 }
 
 // HasStore reports whether this node can upload when it leads.
@@ -127,8 +140,11 @@ type counters struct {
 	uploads, uploadedBytes, deleted, evictions, scrubbed, requests, failures atomic.Uint64
 
 	erasing      atomic.Uint64 // steps, which tell AwaitErased that it is worth waiting
-	workingBytes atomic.Int64  // of the file or the listing at hand
+	workingBytes atomic.Int64  // of the files and the listings at hand
 }
+
+// changes rises whenever the files do, or the log comes to rely on them.
+func (c *counters) changes() uint64 { return c.uploads.Load() + c.deleted.Load() + c.evictions.Load() }
 
 // Stats does not block.
 func (s *Service) Stats() Stats {

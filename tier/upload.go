@@ -38,7 +38,7 @@ func (r *runner) upload(t *topic, m *engine.Manifest) error {
 		r.wakeIn(left)
 		return nil
 	}
-	if err := r.prepareFolder(t, m); err != nil {
+	if err := r.own(); err != nil {
 		return err
 	}
 	if m, err = r.uploadNext(t, m, p); err != nil {
@@ -98,7 +98,7 @@ func (r *runner) finishPending(t *topic, m *engine.Manifest) error {
 	if m.Pending == nil {
 		return nil
 	}
-	if err := r.prepareFolder(t, m); err != nil {
+	if err := r.own(); err != nil {
 		return err
 	}
 	found, err := r.ensureStored(m, m.Pending)

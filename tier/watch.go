@@ -20,7 +20,7 @@ const (
 
 // What a topic and each of its partitions take in a term.
 const (
-	topicBytes     = 600
+	topicBytes     = 800
 	partitionBytes = 48
 )
 
@@ -36,9 +36,8 @@ type watcher struct {
 
 // watch returns when ctx ends. Where nothing is written, it sleeps until the runner has something to do.
 func (s *Service) watch(ctx context.Context, tm *term, b *broker.Broker) {
-	c, cancel := b.OwnCall()
-	defer cancel()
-	defer context.AfterFunc(ctx, cancel)()
+	c, stop := ownCall(ctx, b)
+	defer stop()
 	w := &watcher{Service: s, term: tm, call: c, skipsSaid: map[uint32]bool{}}
 	if !s.HasStore() {
 		tm.dueAt.Store(int64(never))
@@ -73,6 +72,7 @@ func (w *watcher) look() {
 	w.report(refusal)
 	w.term.forgetDropped(e)
 	w.term.topicBytes.Store(bytes)
+	w.term.diskLow.Store(nil)
 	w.term.work.Ring()
 }
 

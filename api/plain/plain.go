@@ -47,10 +47,10 @@ type Options struct {
 	Push         *push.Service
 	Links        *link.Service
 	Tiers        *tier.Service
-	TierReads    func() remote.Stats    // does not block; may be nil
-	Edges        *edges.Table           // may be nil
-	Router       *routing.Router        // nil: this cluster has all names
-	Erase        func() (Erased, error) // blocks
+	TierReads    func() remote.Stats                     // does not block; may be nil
+	Edges        *edges.Table                            // may be nil
+	Router       *routing.Router                         // nil: this cluster has all names
+	Erase        func(archives []string) (Erased, error) // blocks
 	CommitIsLast wire.CommitIsLast
 	DevMode      bool // the token is "dev", and the console may know it
 

@@ -150,7 +150,7 @@ func addTierUploads(l *health.List, s *tier.Status, explained bool) {
 	switch {
 	case s.State == tier.StatePaused:
 		addTierProblem(l, health.TierPaused, s, "is not uploaded: "+s.Reason,
-			"if no other server uses its files, resume it: ayder topic tier "+s.Topic+" --resume, or '*' for all")
+			"leave a copy paused; if this server is to own this store, run ayder topic tier '*' --resume")
 	case explained:
 	case s.State == tier.StateFailing:
 		addTierProblem(l, health.TierFailing, s, "cannot be tiered at present: "+s.Reason, adviceTierFailing)
@@ -197,6 +197,10 @@ func addTierFiles(l *health.List, s *tier.Status) {
 		}
 		addTierProblem(l, health.TierMissing, s, "has files that the store has lost or damaged: "+which,
 			"the leader uploads them again; find out what has removed them, such as a lifecycle rule")
+	}
+	if s.Expiring != "" {
+		addTierProblem(l, health.TierExpiring, s, "will lose evicted messages: "+s.Expiring,
+			"change the bucket's lifecycle rules before that day; the report ends within an hour")
 	}
 	if len(s.Unknown) > 0 {
 		which := fmt.Sprintf("%d, such as %s", s.UnknownFiles, s.Unknown[0])

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"ayder/api/wire"
+	"ayder/broker/problem"
+	"ayder/engine"
 )
 
 // compactWait is how long a request waits for a pass, which is slow on purpose.
@@ -30,7 +32,7 @@ type Erased struct {
 
 // Kept is something that may still hold deleted data.
 type Kept struct {
-	Kind   string `json:"kind"` // segment, file, topic, stream or pipeline
+	Kind   string `json:"kind"` // segment, file, topic, stream, pipeline or store
 	Name   string `json:"name"`
 	Reason string `json:"reason"` // and what to do about it
 }
@@ -42,15 +44,23 @@ func Erase(r *Request) (any, error) {
 		Complete bool `json:"complete"`
 		Erased
 	}
+	var q struct {
+		Archives []string `json:"archives"`
+	}
 	if len(r.Body) > 0 {
-		if err := wire.DecodeCommand(r.Body, &struct{}{}); err != nil {
+		if err := wire.DecodeCommand(r.Body, &q); err != nil {
 			return nil, err
+		}
+	}
+	for _, name := range q.Archives {
+		if !engine.ValidName(name) && !engine.ValidGlob(name) {
+			return nil, problem.BadTopic.With("archives has %.100q, which is neither a topic nor a pattern", name)
 		}
 	}
 	done := make(chan error)
 	go func() {
 		var err error
-		answer.Erased, err = r.Server.Erase()
+		answer.Erased, err = r.Server.Erase(q.Archives)
 		done <- err
 	}()
 	for began := time.Now(); ; {

@@ -103,14 +103,15 @@ func DeleteTier(r *Request) (any, error) {
 // ResumeTier lets paused topics write to the store again.
 func ResumeTier(r *Request) (any, error) {
 	type answer struct {
-		OK      ok  `json:"ok"`
-		Resumed int `json:"resumed"`
+		OK      ok     `json:"ok"`
+		Resumed int    `json:"resumed"`
+		Warning string `json:"warning,omitempty"`
 	}
 	if err := r.optionalBody(&struct{}{}); err != nil {
 		return nil, err
 	}
-	topics, err := r.Server.Tiers.Resume(r.Call, r.Path["topic"])
-	return answer{Resumed: topics}, err
+	done, err := r.Server.Tiers.Resume(r.Call, r.Path["topic"])
+	return answer{Resumed: done.Topics, Warning: done.Warning}, err
 }
 
 // PruneTier deletes the files that look like the server's own, but are in no manifest.
@@ -197,6 +198,9 @@ func (r *Request) limitTierStatus(s *tier.Status) {
 	}
 	if s.EvictionHeld != "" {
 		s.EvictionHeld = hiddenTierFailure
+	}
+	if s.Expiring != "" {
+		s.Expiring = hiddenTierFailure
 	}
 }
 

@@ -76,6 +76,7 @@ const (
 	TierDamage       Kind = "tier_damage"
 	TierReadsFailing Kind = "tier_reads_failing"
 	TierUnreachable  Kind = "tier_unreachable"
+	TierExpiring     Kind = "tier_expiring"
 	TierEvictionHeld Kind = "tier_eviction_held"
 )
 
@@ -113,6 +114,7 @@ var Kinds = []KindInfo{
 	{Routes, Critical, ScopeOther, false},
 	{Backup, Critical, ScopeOther, false},
 	{TierDamage, Critical, ScopeOther, false},
+	{TierExpiring, Critical, ScopeOther, false},
 	{TierReadsFailing, Critical, ScopeOther, false},
 	{BackupUpkeep, Warning, ScopeOther, false},
 	{Lagging, Warning, ScopeNodes, true},

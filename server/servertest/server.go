@@ -3,6 +3,7 @@ package servertest
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"math/rand/v2"
@@ -200,7 +201,7 @@ func (s *Server) launch() error {
 		Config: c, Logger: n.logger, Version: "test", FS: s.disk, Clock: s.clock, RetentionPause: retentionPause,
 		Fatal: func(err error) { s.exit(n, err) }, Restart: func() error { return s.restart(n) },
 		MemoryFull: s.full.Load, ClockSkew: s.clock.skew, OtherFS: aof.OS(), Simulated: simulated,
-		LaterRelease: s.LaterRelease,
+		LaterRelease: s.LaterRelease, TierPlace: fmt.Sprintf("%p", s),
 	}
 	if c.Backup.To != "" {
 		store, err := s.backupStore(&c.Backup)

@@ -57,7 +57,7 @@ func (s *Server) tierOptions(c *config.Config, n *node) (store objstore.Store, f
 	s.tier.mu.Lock()
 	open, fileBytes := s.tier.open, s.tier.fileBytes
 	s.tier.mu.Unlock()
-	location := c.Backup.Location(c.Tier.To)
+	location := c.Tier.Location(&c.Backup)
 	switch {
 	case c.Tier.To == "":
 		return nil, 0, nil

@@ -15,38 +15,38 @@ import (
 
 // tallyStore counts the requests to a store.
 type tallyStore struct {
-	store                  objstore.Store
+	objstore.Store
 	puts, listings, others atomic.Int64
 }
 
 func (s *tallyStore) Put(ctx context.Context, name string, data []byte, once bool) error {
 	s.puts.Add(1)
-	return s.store.Put(ctx, name, data, once)
+	return s.Store.Put(ctx, name, data, once)
 }
 
 func (s *tallyStore) Walk(ctx context.Context, folder string, visit func(objstore.Object) error) error {
 	s.listings.Add(1)
-	return s.store.Walk(ctx, folder, visit)
+	return s.Store.Walk(ctx, folder, visit)
 }
 
 func (s *tallyStore) List(ctx context.Context, folder, after string, visit func(objstore.Entry) error) error {
 	s.others.Add(1)
-	return s.store.List(ctx, folder, after, visit)
+	return s.Store.List(ctx, folder, after, visit)
 }
 
 func (s *tallyStore) Get(ctx context.Context, name string) ([]byte, error) {
 	s.others.Add(1)
-	return s.store.Get(ctx, name)
+	return s.Store.Get(ctx, name)
 }
 
 func (s *tallyStore) GetRange(ctx context.Context, name string, off, n int64) ([]byte, int64, error) {
 	s.others.Add(1)
-	return s.store.GetRange(ctx, name, off, n)
+	return s.Store.GetRange(ctx, name, off, n)
 }
 
 func (s *tallyStore) Delete(ctx context.Context, name string) error {
 	s.others.Add(1)
-	return s.store.Delete(ctx, name)
+	return s.Store.Delete(ctx, name)
 }
 
 // A thousand topics have a file each, and as many have never had a message. Neither a restart nor a look at the status
@@ -59,7 +59,7 @@ func TestIdleTieredTopicsMakeOnlyTheDailyListing(t *testing.T) {
 	s := servertest.New(t, servertest.Options{Args: []string{"--tier-to", servertest.TierDir}})
 	directory, err := objstore.Open(s.TierDisk(), objstore.Location{URL: servertest.TierDir})
 	testkit.Must(t, err)
-	store := &tallyStore{store: directory}
+	store := &tallyStore{Store: directory}
 	s.SetTierStore(func() objstore.Store { return store })
 	s.SetClock(s.Now().Truncate(day).Add(day + time.Hour)) // listings are due at midnight
 	s.Start()

@@ -46,6 +46,7 @@ func (n *node) useBucket(o *server.Options) {
 		return
 	}
 	o.TierStore, o.TierFileBytes = bucketClient{t.bucket, t, n}, t.fileBytes
+	o.TierPlace = n.name
 	if n.ownBucket != nil {
 		o.TierStore = bucketClient{n.ownBucket, t, n}
 	}

@@ -3,10 +3,12 @@ package cli
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 
 	"github.com/spf13/pflag"
 )
@@ -19,12 +21,14 @@ var eraseCommands = []command{
 }
 
 // erase visits every server, also after a failure, because each has its own files.
-func erase(*pflag.FlagSet) func(*session, []string) error {
+func erase(f *pflag.FlagSet) func(*session, []string) error {
+	archives := f.StringArray("archives", nil,
+		"also erase the tiered files that are kept as the archive of this `topic` or pattern; may be repeated")
 	return func(s *session, _ []string) (err error) {
 		for _, server := range s.client.servers {
 			c := s.client.of(server)
 			c.retry = s.client.retry
-			if failed := s.eraseOn(c); failed != nil {
+			if failed := s.eraseOn(c, *archives); failed != nil {
 				err = errors.Join(err, fmt.Errorf("%s: %w", server.Host, failed))
 			}
 		}
@@ -34,7 +38,7 @@ func erase(*pflag.FlagSet) func(*session, []string) error {
 
 // eraseOn asks for lines of progress, which tell a server that works for hours from a frozen one, and keep a proxy from
 // cutting the request off. The result is the last line.
-func (s *session) eraseOn(c *client) error {
+func (s *session) eraseOn(c *client, archives []string) error {
 	var last []byte
 	var answer struct {
 		responseError
@@ -44,6 +48,9 @@ func (s *session) eraseOn(c *client) error {
 	q := call{
 		method: http.MethodPost, path: "/admin/erase", repeat: true,
 		header: map[string]string{"Accept": "application/x-ndjson"},
+	}
+	if archives != nil {
+		q.body, _ = json.Marshal(map[string][]string{"archives": archives}) // Texts cannot fail.
 	}
 	err := c.exchange(s.ctx, q, func(resp *http.Response) error {
 		body, err := io.ReadAll(resp.Body)
@@ -66,7 +73,7 @@ func (s *session) eraseOn(c *client) error {
 	}
 	err = s.printJSON(last)
 	for _, k := range answer.Kept {
-		err = errors.Join(err, fmt.Errorf("%s %s is not erased: %s", k.Kind, k.Name, k.Reason))
+		err = errors.Join(err, fmt.Errorf("%s is not erased: %s", strings.TrimSpace(k.Kind+" "+k.Name), k.Reason))
 	}
 	return err
 }

@@ -22,7 +22,8 @@ With --local or --local-bytes, older messages are evicted: they leave the disk, 
 the bucket, which then has their only copy. Backups do not hold them, and from the first eviction
 on, the topic's tiering cannot be turned off. A setting that you leave out keeps its value.
 
-After a restore, use --resume only when the original server no longer runs.
+--resume takes the whole store over, and stops the server that had it. After a restore, or on a
+copy of a data directory, use it only when the original is to stop for good.
 
 --give-up is for a file that was the only copy of its messages, and is missing or damaged for good.
 What cannot be read of it becomes a gap, which readers pass. The file is replaced by one with the
@@ -44,7 +45,7 @@ func topicTier(f *pflag.FlagSet) func(*session, []string) error {
 		"evict the oldest when the whole topic has more than this on disk, before compression; 0 lifts the limit")
 	off := f.Bool("off", false, "stop uploading; the files stay until their messages are deleted")
 	status := f.Bool("status", false, "show the state, the lag and where the files are")
-	resume := f.Bool("resume", false, "write to the store again, after a restore or a change of the store")
+	resume := f.Bool("resume", false, "take the store over, after a restore or a change of the store")
 	prune := f.Bool("prune", false, "delete the files that --status calls unknown")
 	giveUp := f.String("give-up", "", "give up the messages of a lost `file`, as --status names it, for good")
 	listAll := listing{view: tierViews[0], whole: true}.build(f)
@@ -138,6 +139,7 @@ type tierStatus struct {
 	EvictedBytes uint64 `json:"evicted_bytes"`
 	Evicted      bool   `json:"evicted"`
 	EvictionHeld string `json:"eviction_held"`
+	Expiring     string `json:"expiring"`
 
 	Partitions []struct {
 		Local     uint64 `json:"local_offset"`
@@ -205,6 +207,7 @@ func (s *session) showTier(name string) error {
 	fact(on, "Local", "%s, %s", readableSize(float64(t.LocalSize)), t.localLimits())
 	fact(t.Evicted, "Evicted", "%s, only in the store", readableSize(float64(t.EvictedBytes)))
 	fact(t.EvictionHeld != "", "Eviction", "held up: %s", printable(t.EvictionHeld))
+	fact(t.Expiring != "", "Expiring", "%s", printable(t.Expiring))
 	fact(t.Skipped > 0, "Skipped", "%d, deleted before their upload", t.Skipped)
 	fact(t.MissingFiles > 0, "Missing", "%d, with %d that the log cannot replace", t.MissingFiles, t.LostFiles)
 	for _, f := range t.Missing {

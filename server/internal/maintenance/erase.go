@@ -15,6 +15,7 @@ import (
 	"ayder/internal/backoff"
 	"ayder/internal/record"
 	"ayder/raftlog"
+	"ayder/tier"
 )
 
 // Erasing removes from this node's files whatever was deleted before it began:
@@ -42,7 +43,7 @@ type Erased struct {
 
 // Kept is something that may still hold deleted data.
 type Kept struct {
-	Kind   string // segment, file, topic, stream or pipeline
+	Kind   string // segment, file, topic, stream, pipeline or store
 	Name   string
 	Reason string // and what to do about it
 }
@@ -53,12 +54,13 @@ type eraser struct {
 	Erased
 }
 
-// Erase removes what was deleted from this node's files. It blocks, and calls take turns. Its errors are for a client.
-func (m *Maintainer) Erase() (Erased, error) {
+// Erase removes what was deleted from this node's files, and from the tier store, where it spares the archives of all
+// but these topics and patterns. It blocks, and calls take turns. Its errors are for a client.
+func (m *Maintainer) Erase(archives ...string) (Erased, error) {
 	m.erasing.Lock()
 	defer m.erasing.Unlock()
 	began, e := time.Now(), &eraser{m: m}
-	if err := e.run(); err != nil {
+	if err := e.run(archives); err != nil {
 		m.Logger.Warn("erasing has not finished", "segments", e.Segments, "error", err)
 		return Erased{}, e.clientError(err)
 	}
@@ -69,15 +71,16 @@ func (m *Maintainer) Erase() (Erased, error) {
 	return e.Erased, nil
 }
 
-func (e *eraser) run() error {
+func (e *eraser) run(archives []string) error {
 	m := e.m
 	if err := errors.Join(m.lifetime.Err(), m.Log.Err()); err != nil {
 		return err
 	}
+	folders := tier.FoldersOf(m.Engine)
 	if err := e.askLeader(raftlog.Purge); err != nil {
 		return err
 	}
-	if err := e.eraseTiers(); err != nil {
+	if err := e.eraseTiers(folders, archives); err != nil {
 		return err
 	}
 	if err := m.cleaner.erase(e); err != nil {
@@ -106,14 +109,19 @@ func (e *eraser) run() error {
 
 // eraseTiers waits for the leader to erase in the files of tiered topics. That comes before the log, which has the name
 // of a deleted topic while it has files. If there is work left it asks again, because more may be deleted by now.
-func (e *eraser) eraseTiers() error {
-	left, err := e.m.Tiers.Erase(e.m.lifetime, e.m.broker, func() error { return e.askLeader(raftlog.Purge) })
+func (e *eraser) eraseTiers(folders tier.Folders, archives []string) error {
+	begin := func(archives string) error { return e.askLeader(raftlog.Purge.With(archives)) }
+	left, err := e.m.Tiers.Erase(e.m.lifetime, e.m.broker, folders, tier.Erasure{Archives: archives, Begin: begin})
 	for i, u := range left {
 		if i == eraseKeptMax {
 			e.reportKept("topic", "", "the files of more tiered topics may hold deleted messages")
 			break
 		}
-		e.reportKept("topic", u.Topic, u.Reason)
+		if u.Topic == "" {
+			e.reportKept("store", "", u.Reason)
+		} else {
+			e.reportKept("topic", u.Topic, u.Reason)
+		}
 	}
 	return err
 }
@@ -170,8 +178,8 @@ func (e *eraser) checkpoint() error {
 // LeaderTasks returns raftlog.Options.RunLeaderTask: what the leader does for a node that erases.
 func (m *Maintainer) LeaderTasks(b Broker) func(raftlog.LeaderTask) (uint64, error) {
 	return func(task raftlog.LeaderTask) (uint64, error) {
-		if task == raftlog.Purge {
-			defer m.Tiers.BeginErasing()
+		if task, archives := task.Cut(); task == raftlog.Purge {
+			defer m.Tiers.BeginErasing(m.Engine, archives)
 			return b.Purge()
 		}
 		return b.WriteNoop()

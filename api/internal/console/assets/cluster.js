@@ -83,7 +83,7 @@ async function erase(unerased) {
     title: 'Erase deleted data from this node’s files?', action: 'Erase',
     cost: () => ({
       says: ['Every segment that holds deleted data is rewritten, which can take minutes. Nothing that can still be read is touched.',
-        'Other nodes and backups keep their copies.'],
+        'Other nodes and backups keep their copies. Tiered files that are an archive stay, and are listed.'],
     }),
     submit: () => post('/admin/erase', {}, { onProgress() {} }),
   });

@@ -38,7 +38,7 @@ export class Tiering {
         Uploads: topic.tiered ? `within ${duration(t.upload_ms)}${t.pattern ? `, by the pattern ${t.pattern}` : ''}` : 'none',
         Lag: t.lag_messages ? `${plural(t.lag_messages, 'message')}, the oldest for ${duration(t.lag_ms)}` : 'none',
         Files: `${count(t.files)}, with ${bytes(t.bytes)}`,
-        Evicted: `${t.evicted_bytes ? `${bytes(t.evicted_bytes)} before compression, only in the store` : 'nothing'}${t.eviction_held ? `; held up: ${t.eviction_held}` : ''}`,
+        Evicted: `${t.evicted_bytes ? `${bytes(t.evicted_bytes)} before compression, only in the store` : 'nothing'}${t.eviction_held ? `; held up: ${t.eviction_held}` : ''}${t.expiring ? `; at risk: ${t.expiring}` : ''}`,
         'Missing files': t.missing_files ? `${count(t.missing_files)}, with ${count(t.lost_files)} that the log cannot replace${remedyOf(t)}` : 'none',
         'Last upload': t.last_upload_ms ? moment(t.last_upload_ms) : 'not known',
         'Deleted before their upload': plural(t.skipped_messages, 'message'),
