@@ -228,11 +228,12 @@ func erase(n *node, _ time.Duration) {
 			}
 		}
 	}
-	erased := w.tiers.aboutToErase()
+	body := pick("", eraseArchives, eraseArchives)
+	erased := w.tiers.aboutToErase(n, body)
 	n.site.appliedOnAll()
 	process := n.process
-	var answer struct{ Complete bool }
-	err := call(n.direct(), "POST", "/admin/erase", "", &answer)
+	var answer erasure
+	err := call(n.direct(), "POST", "/admin/erase", body, &answer)
 	w.note("%s has erased: %+v, %v", n.name, answer, err)
 	erased(err == nil && answer.Complete)
 	log, errList := n.Contents(ctx)
@@ -251,4 +252,9 @@ func erase(n *node, _ time.Duration) {
 			}
 		}
 	}
+}
+
+type erasure struct {
+	Complete bool
+	Kept     []struct{ Name, Reason string }
 }

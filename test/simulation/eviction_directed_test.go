@@ -225,7 +225,8 @@ func TestEvictionEmptiesAFullDisk(t *testing.T) {
 func TestALeaderWithItsOwnBucketEvictsNothing(t *testing.T) {
 	w := newWorld(t, setup{nodes: 3, tiered: true, roundTrip: 2 * ms})
 	tiers, n := w.tiers, w.main.members[0]
-	tiers.made["harmed-bucket"]++
+	tiers.made["wrong-bucket"]++
+	tiers.adoptsAny = true
 	n.ownBucket = newBucket(ms)
 	n.restart()
 	n.demandLead(w.main.members[1])
@@ -248,7 +249,7 @@ func TestALeaderWithItsOwnBucketEvictsNothing(t *testing.T) {
 func TestANodeLacksTheEvictedFiles(t *testing.T) {
 	tiers := newEvictedWorld(t, 3)
 	s, n := tiers.main, tiers.main.members[0]
-	tiers.made["harmed-bucket"]++
+	tiers.made["wrong-bucket"]++
 	for _, other := range []*bucket{nil, newBucket(ms)} {
 		n.lacksBucket, n.ownBucket = other == nil, other
 		n.restart()
@@ -256,6 +257,7 @@ func TestANodeLacksTheEvictedFiles(t *testing.T) {
 		tiers.write()
 		if other != nil { // An operator who has not read why it is paused.
 			tiers.awaitProblem(health.TierPaused, true)
+			tiers.adoptsAny = true
 			testkit.Must(t, tiers.resume(s.admin(), cutTopic))
 		}
 		time.Sleep(30 * time.Second)
@@ -267,6 +269,8 @@ func TestANodeLacksTheEvictedFiles(t *testing.T) {
 	}
 	n.ownBucket = nil
 	n.restart()
+	tiers.awaitProblem(health.TierPaused, true) // Now this store is the other one.
+	tiers.await("the resume", func() error { return tiers.resume(s.admin(), cutTopic) })
 	tiers.awaitEviction()
 	tiers.demandAll(n)
 }

@@ -18,7 +18,7 @@ import (
 // localMax is short, so that a reader which a fault holds up falls below the local floor.
 const localMax = 8 * time.Second
 
-// In the product, a folder with a lost file is listed every hour, and a scrub takes a month.
+// In the product, a folder with a lost file is listed every hour, and a scrub takes years to get to every file.
 var (
 	//go:linkname listLostEvery ayder/tier.listLostEvery
 	listLostEvery time.Duration
@@ -26,6 +26,8 @@ var (
 	scrubStep time.Duration
 	//go:linkname scrubSteps ayder/tier.scrubSteps
 	scrubSteps uint64
+	//go:linkname scrubSample ayder/tier.scrubSample
+	scrubSample uint64
 )
 
 var (
@@ -34,8 +36,8 @@ var (
 )
 
 func lookForLostFilesSoon() {
-	listLostEvery = 3 * time.Second
-	scrubStep, scrubSteps = 4*time.Second, 7
+	listLostEvery, scrubStep = 3*time.Second, 4*time.Second
+	scrubSteps, scrubSample = 5, 2
 }
 
 // localLimits is the end of a rule. The orders always evict by age, so in the end only their files have them.
@@ -58,6 +60,9 @@ func (t *tiering) localLimits(topic string) string {
 func evict(w *world) {
 	t, s := w.tiers, w.main
 	lookForLostFilesSoon()
+	if t.expects("overtaken-read") {
+		t.create(overtakenTopic, 1, "")
+	}
 	for _, owner := range w.writers {
 		// A backup is kept for longer than the files of deleted messages, and is compared with the writer's model.
 		if owner.name == "retention" && !w.backups {
@@ -185,8 +190,83 @@ func (t *tiering) putBack(st tierStatus) {
 		t.checkFloors()
 		back := *best
 		back.late, back.harmed = true, false
-		t.bucket.objects[back.name], t.files[back.name] = back.data, &back
+		back.arrived = time.Now()
+		t.store(t.bucket, back.name, back.data)
+		t.files[back.name] = &back
 	}
+}
+
+// giveUp makes gaps of the files that a status calls lost. Only the model of tiering can take those.
+func (t *tiering) giveUp(c *client.Client, st tierStatus) (err error) {
+	folder, target := t.folderOf(st), "/broker/topics/"+st.Topic+"/tier/give-up"
+	for _, lost := range st.MissingShown {
+		if lost.OnlyCopy && !st.Deleted && err == nil {
+			t.note("the operator gives %s of %s up, which is %s", lost.Name, st.Topic, lost.Problem)
+			folder.givenUp = append(folder.givenUp, lost)
+			err = call(c, "POST", target, fmt.Sprintf(`{"file":%q}`, lost.Name), nil)
+		}
+	}
+	return err
+}
+
+// overtakenTopic is only written for overtakeRead.
+const overtakenTopic = "history.overtaken"
+
+// overtakeRead has a search by time wait for an evicted file. Meanwhile the message that it wants is evicted too, and
+// the log lets go of it, but not of the next. Other reads would stop at such a hole by themselves. It may fail, but
+// must not skip.
+func (t *tiering) overtakeRead() (err error) {
+	const waits = 4 * time.Second // less than a read does
+	s, l := t.main, t.ledgers[overtakenTopic]
+	keepLocal := func(d time.Duration) {
+		rule := fmt.Sprintf(`{"upload_ms":500,"local_ms":%d}`, d.Milliseconds())
+		s.do("PUT", "/broker/topics/"+overtakenTopic+"/tier", rule)
+	}
+	write := func(ahead time.Duration) (a *attempt) {
+		s.await("a message", func() error {
+			a = l.next()
+			a.time = time.Now().Add(ahead)
+			at, err := s.admin().Produce(ctx, overtakenTopic, a.forClient())
+			l.record(a, &at, err)
+			return err
+		})
+		return a
+	}
+	keepLocal(time.Second)
+	write(time.Hour) // or the search would skip the file
+	from := write(0)
+	n := pick(s.members...)
+	if !within(faultMax, func() bool { return n.serving() && n.hasEvictedAll(overtakenTopic) }) {
+		return errors.New("nothing is evicted")
+	}
+	evicted := slices.DeleteFunc(t.stored(), func(f *tierFile) bool { return f.folder.topic != overtakenTopic })
+	keepLocal(time.Hour)
+	s.fillSegments(1)
+	wanted := write(0)
+	s.fillSegments(2)
+	time.Sleep(2 * waits)
+	write(0)
+	s.appliedOnAll()
+	t.bucket.slowFiles = map[string]time.Time{}
+	for _, f := range evicted {
+		t.bucket.slowFiles[f.name] = time.Now().Add(waits)
+	}
+	s.beside(func() {
+		keepLocal(2 * waits)
+		time.Sleep(time.Second)
+		s.reclaim()
+	}, func() {
+		var page resetPage
+		query := fmt.Sprintf("encoding=b64&offset=%d&from_ts_ms=%d", from.at.Offset, wanted.time.UnixMilli())
+		err = n.view().get("/broker/consume/"+overtakenTopic+"/check/0", query, &page)
+		t.note("the overtaken read has %d messages: %v", len(page.Messages), err)
+		if err == nil && len(page.Messages) > 0 && page.Messages[0].Offset > wanted.at.Offset {
+			t.found("%s finds offset %d for the time of %v", n.name, page.Messages[0].Offset, *wanted.at)
+		} else if err == nil && len(page.Messages) == 0 {
+			err = errors.New("the page is empty")
+		}
+	})
+	return err
 }
 
 // lateReaders are the workloads that read the orders from the start, whenever they begin.

@@ -21,6 +21,7 @@ type machine struct {
 	main    func()
 	far     time.Duration // what its line adds to each way
 	disk    *aoftest.MemFS
+	place   string // stands for its boot and its data directory
 	process *sim.Process
 	backAt  time.Time // before which it does not start
 	held    bool      // it stays down, and nothing but its operator touches it
@@ -55,11 +56,17 @@ func (m *machine) crash(powerCut bool, away time.Duration) {
 	}
 	if m.disk != nil && powerCut {
 		m.disk.Crash()
+		m.leavePlace()
 	} else if m.disk != nil {
 		m.disk.Kill()
 	}
 	m.backAt = time.Now().Add(away)
 	time.AfterFunc(away, m.start)
+}
+
+func (m *machine) leavePlace() {
+	m.w.places++
+	m.place = fmt.Sprint(m.name, "/", m.w.places)
 }
 
 // hold crashes the machine, and keeps it down until release.

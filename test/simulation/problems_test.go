@@ -18,9 +18,10 @@ import (
 var (
 	clockFaults  = []string{"clock", "year-ahead"}
 	damageFaults = []string{"damage", "last-copy", "lost-file", "sidecar"}
-	forkFaults   = []string{"restore", "restore-if-empty", "restore-copy", "copy-back", "behind-backup", "wrong-copy"}
 
-	fileLossFaults = slices.Concat(forkFaults, []string{"harmed-bucket", "lying-bucket"})
+	copyBackFaults = []string{"copy-back", "behind-backup", "wrong-copy"}
+	forkFaults     = slices.Concat(copyBackFaults, []string{"restore", "restore-if-empty", "restore-copy", "take-over"})
+	fileLossFaults = slices.Concat(forkFaults, []string{"harmed-bucket", "lying-bucket", "wrong-bucket"})
 )
 
 // causes are the faults of which a problem needs one. Any other kind needs just some fault.
@@ -36,7 +37,7 @@ var causes = map[health.Kind][]string{
 	health.Move:       {"move"},
 
 	health.TierNoStore: {"no-bucket"},
-	health.TierPaused:  fileLossFaults,
+	health.TierPaused:  slices.Concat(forkFaults, []string{"wrong-bucket", "staging"}),
 	health.TierMissing: fileLossFaults,
 	health.TierDamage:  fileLossFaults,
 	health.TierLoss:    nil,
@@ -60,7 +61,14 @@ var aboutTierFiles = regexp.MustCompile(
 func (w *world) checkWarning(n *node, line string) {
 	level, rest, _ := strings.Cut(line, ` msg="`)
 	text, _, _ := strings.Cut(rest, `"`)
+	if reason, pauses := strings.CutPrefix(text, "tiering is paused: "); pauses {
+		w.tiers.checkPause(n, reason)
+		return
+	}
 	if aboutTierFiles.MatchString(text) { // which may be damaged, but no log is
+		if n.site.port == copyPort { // whose original deletes files that it still needs
+			return
+		}
 		text = "tier files"
 	}
 	for word, faults := range warnings {

@@ -50,7 +50,7 @@ func (r openRequest) wait() time.Duration {
 	if strings.Contains(r.line, "after=") { // for a batch that may have been refused
 		return commitTimeout
 	}
-	if strings.Contains(r.line, "/tier/prune") { // for the bucket
+	if strings.Contains(r.line, "/tier/") { // for the bucket
 		return answerMax
 	}
 	found := waitParameter.FindStringSubmatch(r.line)

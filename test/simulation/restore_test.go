@@ -126,8 +126,15 @@ func restoreCopy(n *node, d time.Duration) {
 	if s.goBackAgain() {
 		return
 	}
-	var disk *aoftest.MemFS
-	var index uint64
+	disk, index := n.backUp()
+	time.Sleep(d)
+	s.takeDownAll()
+	s.rebuildFrom(disk, index)
+}
+
+// backUp returns a disk with a directory of ayder backup, and the index that it restores.
+func (n *node) backUp() (disk *aoftest.MemFS, index uint64) {
+	s := n.site
 	s.await("ayder backup of "+n.name, func() (err error) {
 		least := s.settled
 		if s.single() && n.serving() { // a cluster's node may not know that its last writes are committed
@@ -148,8 +155,10 @@ func restoreCopy(n *node, d time.Duration) {
 		}
 		return err
 	})
-	time.Sleep(d)
-	s.takeDownAll()
+	return disk, index
+}
+
+func (s *site) rebuildFrom(disk *aoftest.MemFS, index uint64) {
 	s.rebuild(index, func(first *node) { first.takeCopies(disk) }, func(files aof.FS) error {
 		r, err := backup.Restore(files, copiesDir, dataDir, backup.Target{})
 		if err == nil && (!r.OK() || r.Index != index) {

@@ -17,6 +17,7 @@ const (
 	mainPort    = 7001
 	centrePort  = 8001
 	otherPort   = 9001 // of a server that serves what was restored
+	copyPort    = 9011 // of a copy that runs beside its original
 	proxyPort   = 9200 // in front of the centre
 	gatewayPort = 9300 // in front of the main site
 	hooksPort   = 9100 // of the receiver of pushes

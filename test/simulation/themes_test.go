@@ -121,22 +121,23 @@ var themes = []theme{
 		subject: "tiering eviction",
 		work:    "compressed kafka-producer backup retention windows",
 		faults: "rude-bucket frozen-bucket harmed-bucket no-bucket cut-upload erase-tiers kill power freeze transfer " +
-			"isolate full-disk clock year-ahead wipe absence damage grow move restore restore-if-empty copy-back",
+			"isolate full-disk clock year-ahead wipe absence damage grow move restore restore-if-empty copy-back " +
+			"cut-claim wrong-bucket staging take-over",
 	},
 	{
 		name: "tiering's drill", nodes: []int{1, 3},
 		work:   "compressed",
-		faults: "rude-bucket frozen-bucket harmed-bucket cut-upload kill transfer full-disk",
-		drill: "rude-bucket rude-bucket frozen-bucket harmed-bucket harmed-bucket no-bucket cut-upload cut-upload " +
-			"cut-upload erase-tiers erase-tiers restore-copy",
+		faults: "rude-bucket frozen-bucket harmed-bucket cut-upload kill transfer full-disk take-over",
+		drill: "rude-bucket frozen-bucket harmed-bucket no-bucket cut-upload cut-upload cut-claim staging " +
+			"erase-tiers erase-tiers restore-copy",
 	},
 	{
 		name: "eviction's drill", nodes: []int{1, 3},
 		work: "retention windows outer-join backup compressed",
 		faults: "rude-bucket frozen-bucket no-bucket kill transfer full-disk client-freeze absence damage move " +
-			"restore restore-copy",
-		drill: "late-reader late-reader rude-bucket harmed-bucket lying-bucket lying-bucket cut-eviction " +
-			"cut-eviction erase-tiers erase-tiers wipe",
+			"restore restore-copy cut-claim staging take-over",
+		drill: "late-reader late-reader rude-bucket harmed-bucket lying-bucket cut-eviction cut-eviction " +
+			"overtaken-read wrong-bucket erase-tiers wipe",
 	},
 }
 

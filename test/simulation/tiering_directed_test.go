@@ -59,9 +59,11 @@ func (t *tiering) awaitProblem(kind health.Kind, listed bool) {
 }
 
 func (t *tiering) eraseAtLeader() (complete bool) {
-	erased := t.aboutToErase()
-	var answer struct{ Complete bool }
-	t.must("the erasure", call(t.main.leader().direct(), "POST", "/admin/erase", "", &answer))
+	n := t.main.leader()
+	erased := t.aboutToErase(n, eraseArchives)
+	var answer erasure
+	t.must("the erasure", call(n.direct(), "POST", "/admin/erase", eraseArchives, &answer))
+	t.note("%s has erased: %+v", n.name, answer)
 	erased(answer.Complete)
 	return answer.Complete
 }
@@ -143,7 +145,10 @@ func TestALatePutBringsAnErasedFileBack(t *testing.T) {
 func TestNoWriteWaitsForTheBucket(t *testing.T) {
 	const lone = 2*2*ms + ms
 	tiers := newTieredWorld(t, 3)
-	tiers.bucket.frozenUntil = time.Now().Add(time.Minute)
+	go func() {
+		<-tiers.uploads
+		tiers.bucket.frozenUntil = time.Now().Add(time.Minute)
+	}()
 	l, c := tiers.ledgers[cutTopic], tiers.main.leader().direct()
 	for range 100 {
 		a, began := l.next(), time.Now()
@@ -183,7 +188,7 @@ func TestTheDiskFillsWhileTheBucketIsDown(t *testing.T) {
 // A leader without the store uploads nothing, and one with another store does not spread the topic over both.
 func TestALeaderLacksTheSharedBucket(t *testing.T) {
 	tiers := newTieredWorld(t, 3)
-	tiers.made["harmed-bucket"]++
+	tiers.made["wrong-bucket"]++
 	s, n := tiers.main, tiers.main.members[0]
 	other := newBucket(ms)
 	for _, kind := range []health.Kind{health.TierNoStore, health.TierPaused, ""} {
@@ -200,7 +205,7 @@ func TestALeaderLacksTheSharedBucket(t *testing.T) {
 		}
 	}
 	tiers.awaitRest()
-	if other.puts > 0 {
+	if len(other.objects) > 0 {
 		t.Errorf("the other store has %v", other.names())
 	}
 }

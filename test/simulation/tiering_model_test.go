@@ -15,6 +15,7 @@ import (
 	"ayder/client"
 	"ayder/internal/record"
 	"ayder/test/testkit"
+	"ayder/tier"
 	"ayder/tier/parquetfile"
 )
 
@@ -26,6 +27,8 @@ type tiering struct {
 	fileBytes int
 	uploads   chan *node // gets a node of the main site when it sends a file, if somebody waits
 	readBacks chan *node // likewise, a leader that has read the last of a file's bytes
+	claimants chan *node // likewise, one that sends a claim
+	ownership
 
 	ledgers  map[string]*ledger                     // by topic, without the digits of a name that it has moved to
 	guests   map[string]func(value []byte) *message // the topics of other workloads, which have no ledger
@@ -34,17 +37,19 @@ type tiering struct {
 	files    map[string]*tierFile // the last of each name that has arrived, also if it is gone
 
 	erasing      bool // was asked for. The leader may get to a topic much later, and then takes all that is deleted.
+	archivesToo  bool // likewise
 	lateDeletion bool // of scratchTopic may be on its way
 }
 
 // tierFolder belongs to one life of a topic.
 type tierFolder struct {
 	name, topic string
-	site        *site       // that has sent its first file
 	arrived     []*tierFile // all that ever have
 	sealed      bool        // by a restore, until the operator resumes
 	pruned      bool        // the operator has asked for it, at some time
 	eviction    *eviction
+
+	givenUp []missingFile // the operator has asked for that, at some time
 }
 
 // tierFile is the content of one Put.
@@ -54,6 +59,7 @@ type tierFile struct {
 	data    []byte
 	rows    map[client.Position]*message
 	sent    time.Time
+	arrived time.Time
 	receipt      // of the name's first Put, before which its entry was logged
 	late    bool // it has arrived when its sender no longer waited or led, so the leader may not know of it
 	harmed  bool // by somebody; it still counts as having its rows
@@ -65,19 +71,21 @@ type tierFile struct {
 func (w *world) newTiering() *tiering {
 	t := &tiering{
 		world: w, bucket: newBucket(2 * time.Millisecond), uploads: make(chan *node), readBacks: make(chan *node),
-		guests: map[string]func([]byte) *message{}, readings: map[string]*message{},
+		claimants: make(chan *node), guests: map[string]func([]byte) *message{}, readings: map[string]*message{},
 		ledgers: map[string]*ledger{}, folders: map[string]*tierFolder{}, files: map[string]*tierFile{},
 	}
+	t.stale = map[string]map[string][]byte{}
 	if w.varied {
 		t.bucket.latency, t.fileBytes = between(time.Millisecond, 50*time.Millisecond), pick(0, 30_000, 8000)
+		t.bucket.versioned = oneIn(2)
 	}
 	return t
 }
 
-// stored returns the main site's files that are in the bucket now, by name.
+// stored returns the servers' files that are in the bucket now, by name.
 func (t *tiering) stored() (all []*tierFile) {
 	for _, name := range t.bucket.names() {
-		if f := t.files[name]; f != nil && f.folder.site == t.main {
+		if f := t.files[name]; f != nil {
 			all = append(all, f)
 		}
 	}
@@ -95,13 +103,14 @@ func (t *tiering) present(name string) *tierFile {
 // undone reports whether a fork may have taken the file's entry back.
 func (t *tiering) undone(f *tierFile) bool { return !t.main.keeps(f.receipt) }
 
-// seal forbids or allows writes to the folders that a topic has now; "*" stands for all. t may be nil.
+// seal forbids or allows writes to the folders that a topic has now, and to new ones; "*" stands for all. t may be nil.
 func (t *tiering) seal(topic string, sealed bool) {
 	if t == nil {
 		return
 	}
+	t.sealed = sealed
 	for _, f := range t.folders {
-		if f.site == t.main && (topic == "*" || topic == f.topic) {
+		if topic == "*" || topic == f.topic {
 			f.sealed = sealed
 		}
 	}
@@ -109,28 +118,31 @@ func (t *tiering) seal(topic string, sealed bool) {
 
 // writeTo returns the folder of a name, in which the node must be allowed to write.
 func (t *tiering) writeTo(n *node, name string) *tierFolder {
+	t.mayChange(n, name)
 	path, _, _ := strings.Cut(name, "/day=")
 	topic, _, _ := strings.Cut(path, "/")
 	if t.folders[path] == nil {
-		t.folders[path] = &tierFolder{name: path, topic: topic, site: n.site}
+		t.folders[path] = &tierFolder{name: path, topic: topic}
 	}
 	f := t.folders[path]
-	if f.sealed || f.site != n.site {
-		t.found("%s changes %s, though one of the two has been restored, and not resumed", n.name, name)
+	if f.sealed && n.site == t.main && !f.pruned { // A prune also takes the folders that the restore has forgotten.
+		t.found("%s changes %s, though it has been restored, and that topic is not resumed", n.name, name)
 	}
 	return f
 }
 
 func (t *tiering) sendsPut(n *node, name string, data []byte, once bool) *tierFile {
 	f := &tierFile{name: name, data: data, folder: t.writeTo(n, name), sent: time.Now(), receipt: t.main.begin()}
-	t.main.acknowledge(&f.receipt)
+	if n.site == t.main { // What a former owner sends is in no history that survives.
+		t.main.acknowledge(&f.receipt)
+	}
 	t.must(n.name+" sends "+name, t.readRows(f, data))
 	t.note("%s sends %s, with %s; once: %v", n.name, name, spansOf(f.rows), once)
-	if old := t.present(name); old != nil && !once && n.site == t.main {
+	if old := t.present(name); old != nil && !once {
 		for at, m := range old.rows {
-			if f.rows[at] == nil {
+			if f.rows[at] == nil && !f.folder.hasGivenUp(at) {
 				what := fmt.Sprintf("%s rewrites %s without %v", n.name, name, at)
-				t.must(what, t.mayDelete(m, old.harmed || old.late))
+				t.must(what, t.mayDelete(f.folder, m, old.harmed || old.late))
 			}
 		}
 	}
@@ -144,7 +156,8 @@ func (t *tiering) sendsPut(n *node, name string, data []byte, once bool) *tierFi
 }
 
 func (t *tiering) putArrives(n *node, f *tierFile, late bool) {
-	f.late = late || !n.leads() || slices.ContainsFunc(t.main.others(n), (*node).leads)
+	f.late = late || n.site != t.main || !n.leads() || slices.ContainsFunc(t.main.others(n), (*node).leads)
+	f.arrived = time.Now()
 	t.note("%s of %s arrives; late: %v", f.name, n.name, f.late)
 	if first := t.files[f.name]; first != nil {
 		f.receipt = first.receipt
@@ -175,20 +188,39 @@ func (t *tiering) sendsDelete(n *node, name string) {
 		t.found("%s deletes %s, which no server has written", n.name, name)
 	}
 	folder, f := t.writeTo(n, name), t.present(name)
-	if f == nil || n.site != t.main || (folder.pruned && t.undone(f)) {
+	if f == nil || (folder.pruned && t.undone(f)) {
 		return
 	}
 	for at, m := range f.rows {
-		t.must(fmt.Sprintf("%s deletes %s, with %v", n.name, name, at), t.mayDelete(m, folder.pruned && f.late))
+		t.must(fmt.Sprintf("%s deletes %s, with %v", n.name, name, at), t.mayDelete(folder, m, folder.pruned && f.late))
+	}
+}
+
+// sendsDeleteOld allows an erasure to take a version whose retained messages are in the file that has replaced it.
+func (t *tiering) sendsDeleteOld(n *node, name, id string) {
+	t.mayChange(n, name)
+	if !t.erasing || t.files[name] == nil {
+		t.found("%s deletes a version of %s, which no server has written, or without an erasure", n.name, name)
+	}
+	for _, v := range t.bucket.old {
+		if v.ID != id || v.file == nil || t.undone(v.file) {
+			continue
+		}
+		for at, m := range v.file.rows {
+			if t.files[name].rows[at] == nil && !m.mayBeGone(time.Now()) && !v.file.folder.hasGivenUp(at) {
+				t.found("%s deletes the version of %s that alone has %v", n.name, name, m)
+			}
+		}
 	}
 }
 
 // mayDelete judges the removal of a message from the bucket. With atOnce, it need only be gone from its topic.
-func (t *tiering) mayDelete(m *message, atOnce bool) error {
+func (t *tiering) mayDelete(from *tierFolder, m *message, atOnce bool) error {
+	isArchive := from.topic == sizedTopic || from.topic == briefTopic
 	switch {
 	case !m.mayBeGone(time.Now()):
 		return fmt.Errorf("%v is retained", m)
-	case atOnce, t.erasing, m.mayBeGone(time.Now().Add(-keepDeleted)):
+	case atOnce, t.erasing && (t.archivesToo || !isArchive), m.mayBeGone(time.Now().Add(-keepDeleted)):
 		return nil
 	case t.varied && t.had(clockFaults...): // While a clock is ahead, all from before a start counts as older.
 		return nil
@@ -303,39 +335,53 @@ func (t *tiering) folderOf(st tierStatus) *tierFolder {
 	return &tierFolder{topic: st.Topic}
 }
 
-// beyondReach reports whether no server can know of a file, because its folder has no manifest any longer.
+// beyondReach reports whether only an erasure can find a file. Its folder has no manifest any longer, and the server
+// has had no reason to search the store since.
 func (t *tiering) beyondReach(f *tierFile, known map[*tierFolder]tieredTopic) bool {
 	_, is := known[f.folder]
-	return !is && (f.late || t.main.forkedSince(f.sent))
+	return !is && (f.late || (t.main.forkedSince(f.sent) && t.had(copyBackFaults...)))
 }
 
-// aboutToErase notes what is deleted now. What it returns takes the outcome: if that is complete, no file may have any
-// of it. t may be nil.
-func (t *tiering) aboutToErase() (erased func(complete bool)) {
+const eraseArchives = `{"archives":["*"]}`
+
+// aboutToErase notes what is deleted now. What it returns takes the outcome: if that is complete, no file and no old
+// version may have any of it, and no folder may be one that the node has forgotten. t may be nil.
+func (t *tiering) aboutToErase(n *node, body string) (erased func(complete bool)) {
 	if t == nil {
 		return func(bool) {}
 	}
 	older := slices.Collect(maps.Values(t.folders))
 	known, err := t.survey()
-	began := time.Now()
-	t.erasing = true
-	return func(complete bool) {
-		if !complete || err != nil {
+	began, process := time.Now(), n.process
+	t.erasing, t.archivesToo = true, t.archivesToo || body == eraseArchives
+	check := func(what string, f *tierFile) {
+		// The survey has no ranges for a topic whose tiering was turned on again meanwhile.
+		if _, surveyed := known[f.folder]; !slices.Contains(older, f.folder) || (!surveyed && f.sent.After(began)) {
 			return
 		}
+		for at, m := range f.rows {
+			if !known[f.folder].retains(at) && m.sent.Before(began) && !isReading(m) {
+				t.found("the erasure is complete, and %s of %s still has %v at %v", what, f.name, m, at)
+			}
+		}
+	}
+	return func(complete bool) {
+		if !complete || err != nil || n.process != process {
+			return
+		}
+		remembered := tier.FoldersOf(n.server.Broker().Engine())
 		for _, f := range t.stored() {
+			if remembered[f.folder.name] == nil && f.arrived.Before(began) {
+				t.found("the erasure is complete, and %s is in a forgotten folder", f.name)
+			}
 			// A late Put of a name that the leader expects cannot be told from the file that it has replaced.
-			if f.late || t.beyondReach(f, known) || !slices.Contains(older, f.folder) {
-				continue
+			if !f.late {
+				check("the present version", f)
 			}
-			// The survey has no ranges for a topic whose tiering was turned on again meanwhile.
-			if _, surveyed := known[f.folder]; !surveyed && f.sent.After(began) {
-				continue
-			}
-			for at, m := range f.rows {
-				if !known[f.folder].retains(at) && m.sent.Before(began) && !isReading(m) {
-					t.found("the erasure is complete, and %s still has %v at %v", f.name, m, at)
-				}
+		}
+		for _, v := range t.bucket.old {
+			if v.file != nil && (!v.file.late || v.since.Before(began)) {
+				check("version "+v.ID, v.file)
 			}
 		}
 	}
@@ -394,7 +440,7 @@ func (t *tiering) checkTopic(folder *tierFolder, tt tieredTopic, files []*tierFi
 	}
 	var wrong error
 	for p, r := range tt.ranges {
-		err := t.main.view().each(tt.Topic, p, r, func(got *testkit.Message) {
+		err := t.eachNotGivenUp(folder, p, r, func(got *testkit.Message) {
 			at, m := client.Position{Partition: p, Offset: got.Offset}, t.identifyIn(tt.Topic, got)
 			if rows[at] != m {
 				wrong = fmt.Errorf("%s has %v at %v, and its files have %v", tt.Topic, m, at, rows[at])
@@ -405,6 +451,24 @@ func (t *tiering) checkTopic(folder *tierFolder, tt tieredTopic, files []*tierFi
 		}
 	}
 	return errors.Join(wrong, t.checkSkipped(folder, tt))
+}
+
+func (f *tierFolder) hasGivenUp(at client.Position) bool {
+	return slices.ContainsFunc(f.givenUp, func(lost missingFile) bool { return lost.has(at) })
+}
+
+// eachNotGivenUp is view.each, but leaves out the offsets that may be gaps.
+func (t *tiering) eachNotGivenUp(f *tierFolder, p int, r client.Range, visit func(*testkit.Message)) error {
+	for next := r.Earliest; next <= r.Next; next++ {
+		if next < r.Next && !f.hasGivenUp(client.Position{Partition: p, Offset: next}) {
+			continue
+		}
+		if err := t.main.view().each(f.topic, p, client.Range{Earliest: r.Earliest, Next: next}, visit); err != nil {
+			return err
+		}
+		r.Earliest = next + 1
+	}
+	return nil
 }
 
 func (t *tiering) identifyIn(topic string, got *testkit.Message) *message {

@@ -39,17 +39,14 @@ const (
 //go:linkname listEvery ayder/tier.listEvery
 var listEvery time.Duration
 
-// useBucket gives a node of the main site the store, and also a server that is restored beside it.
+// useBucket gives a node of the main site the store, and also a copy or a restored server beside it.
 func (n *node) useBucket(o *server.Options) {
 	t := n.w.tiers
 	if t == nil || n.site.port == centrePort || n.lacksBucket {
 		return
 	}
-	o.TierStore, o.TierFileBytes = bucketClient{t.bucket, t, n}, t.fileBytes
-	o.TierPlace = n.name
-	if n.ownBucket != nil {
-		o.TierStore = bucketClient{n.ownBucket, t, n}
-	}
+	o.TierStore, o.TierFileBytes = bucketClient{t, n}, t.fileBytes
+	o.TierPlace = n.place
 	o.Config.Tier.To, o.Config.Tier.KeepDeleted = "lake", keepDeleted
 }
 
@@ -246,7 +243,14 @@ func (t *tiering) statuses(c *client.Client) ([]tierStatus, error) {
 func (t *tiering) operate(c *client.Client) error {
 	all, err := t.statuses(c)
 	for _, st := range all {
-		t.putBack(st)
+		if t.usesWrongStore() { // A resume would adopt it.
+			return nil
+		}
+		if t.writing && oneIn(3) && strings.HasPrefix(st.Topic, "history.") {
+			err = errors.Join(err, t.giveUp(c, st))
+		} else {
+			t.putBack(st)
+		}
 		switch {
 		case err != nil || (t.writing && oneIn(2)):
 		case st.State == "paused":
@@ -265,6 +269,7 @@ func (t *tiering) operate(c *client.Client) error {
 func (t *tiering) resume(c *client.Client, topic string) error {
 	t.note("the operator resumes %s", topic)
 	t.seal(topic, false)
+	t.resumedAt = time.Now()
 	return call(c, "POST", "/broker/topics/"+topic+"/tier/resume", "", nil)
 }
 
@@ -273,11 +278,7 @@ func (t *tiering) prune(c *client.Client, topic string) error {
 	for _, f := range t.folders {
 		f.pruned = f.pruned || topic == "*" || topic == f.topic
 	}
-	err := call(c, "POST", "/broker/topics/"+topic+"/tier/prune", "", nil)
-	if err != nil && strings.Contains(err.Error(), "--resume") { // an undone history looks like a second writer
-		return t.resume(c, topic)
-	}
-	return err
+	return call(c, "POST", "/broker/topics/"+topic+"/tier/prune", "", nil)
 }
 
 // aboutSkips reports whether a problem says that messages were deleted before their upload, in a topic that does so.

@@ -73,6 +73,7 @@ type world struct {
 	centre   *site // a single server elsewhere, for links; nil until one needs it
 	programs []*program
 	clients  map[clientKey]*client.Client
+	places   int // that machines have had
 
 	// What has gone wrong.
 	expected   []fault           // all that the run may have

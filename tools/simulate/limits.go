@@ -21,6 +21,7 @@ var variableLimits = []struct{ file, name, kind string }{
 	{"tier/listing.go", "listLostEvery", "time.Duration"},
 	{"tier/faults.go", "scrubStep", "time.Duration"},
 	{"tier/faults.go", "scrubSteps", "uint64"},
+	{"tier/faults.go", "scrubSample", "uint64"},
 }
 
 // varyLimits makes variables of them, which begin with the constants' values.
