@@ -305,6 +305,9 @@ func (k *keeper) pauseFor(reason string) error {
 	k.mine = nil
 	k.held.Store(nil)
 	if k.paused() != reason {
+		if err := k.call.ConfirmLeading(); err != nil { // or the claim may be a later leader's
+			return err
+		}
 		k.options.Logger.Error("tiering is paused: " + reason)
 		k.pause.Store(&reason)
 		k.term.work.Ring()
