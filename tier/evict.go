@@ -200,13 +200,20 @@ func (r *runner) verifyEviction(t *topic, m, next *engine.Manifest, f *engine.Ti
 	} else if why != "" {
 		return hold{errors.New(why)}
 	}
-	if r.options.AskMembers != nil {
-		if err := r.options.AskMembers(r.ctx, pathOf(m, f.Name)); err != nil {
-			return hold{fmt.Errorf("a majority of the nodes must be able to read the tier store, so check that "+
-				"--tier-to is the same place on each: %w", err)}
-		}
+	if err := r.askMembers(pathOf(m, f.Name)); err != nil {
+		return hold{fmt.Errorf("a majority of the nodes must be able to read the tier store, so check that "+
+			"--tier-to is the same place on each: %w", err)}
 	}
 	return nil
+}
+
+func (r *runner) askMembers(path string) error {
+	if r.options.AskMembers == nil {
+		return nil
+	}
+	r.term.asking.Lock()
+	defer r.term.asking.Unlock()
+	return r.options.AskMembers(r.ctx, path)
 }
 
 // readBack makes sure that a file has what the log has from some floors on. It uploads it again if it has not.

@@ -33,8 +33,8 @@ func (l *listing) showMembers() error {
 			continue
 		}
 		f, err := entries{l.call, l.manifest}.firstIn(e.number, e.number+1)
-		if f != nil && l.options.AskMembers != nil {
-			_ = l.options.AskMembers(l.ctx, pathOf(l.manifest, f.Name)) // each reports its own failure
+		if f != nil {
+			_ = l.askMembers(pathOf(l.manifest, f.Name)) // each reports its own failure
 		}
 		return err
 	}

@@ -1,6 +1,7 @@
 package tier_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -137,5 +138,27 @@ func TestAFoundersWrongClockDoesNotAgeTheRestoredMessages(t *testing.T) {
 	other.Connect(t).MustProduce(t, "t", 0, []byte("x"))
 	if lead := time.UnixMilli(int64(other.Broker().NowMs())).Sub(other.Now()); lead > 24*time.Hour {
 		t.Errorf("the log's time is %v ahead", lead)
+	}
+}
+
+func TestTopicsThatAreEvictedTogetherDoNotHoldEachOtherUp(t *testing.T) {
+	c, n := startCluster(t)
+	topics := []string{"a", "b", "c", "d"}
+	for _, topic := range topics {
+		n.create(topic, 1)
+		n.produce(topic, 0, 10)
+		n.limit(topic, engine.TierSettings{UploadMs: 1, LocalMs: uint64(time.Hour.Milliseconds())})
+		n.awaitUploaded(topic)
+	}
+	n.bucket.intercept(func(_ context.Context, _, _ string, do func() error) error {
+		time.Sleep(20 * time.Millisecond) // so that the questions would overlap
+		return do()
+	})
+	c.Pass(2 * time.Hour)
+	for _, topic := range topics {
+		n.await(topic, "it is evicted", func(st tier.Status) bool { return st.Evicted })
+	}
+	if strings.Contains(n.Log(), "eviction is held up") {
+		t.Error(n.Log())
 	}
 }

@@ -31,6 +31,7 @@ type term struct {
 	topicBytes atomic.Int64           // the watcher's estimate of topics
 
 	erasing sync.Mutex // is held while erasures rises
+	asking  sync.Mutex // is held while the members are asked to read a file, because each refuses a second question
 
 	mu     sync.Mutex
 	topics map[uint32]*topic // of those that have a manifest
