@@ -213,7 +213,11 @@ func (r *runner) askMembers(path string) error {
 	}
 	r.term.asking.Lock()
 	defer r.term.asking.Unlock()
-	return r.options.AskMembers(r.ctx, path)
+	err := r.options.AskMembers(r.ctx, path)
+	if err == nil { // It has the majority's store, and nobody asks a leader.
+		r.answers.failure.Store(nil)
+	}
+	return err
 }
 
 // readBack makes sure that a file has what the log has from some floors on. It uploads it again if it has not.

@@ -162,3 +162,18 @@ func TestTopicsThatAreEvictedTogetherDoNotHoldEachOtherUp(t *testing.T) {
 		t.Error(n.Log())
 	}
 }
+
+// Nobody asks a leader, so no answer of its own would end the report.
+func TestAMemberThatLeadsWithTheRightStoreEndsItsReport(t *testing.T) {
+	c, n := startCluster(t)
+	n.evicted(1)
+	s := c.Machine(c.Nodes[1])
+	testkit.Eventually(t, "it reports a problem", func() bool {
+		return s.Tiers().CanRead(t.Context(), "t/absent.parquet") != nil && s.Tiers().StoreProblem() != ""
+	})
+	c.Lead(c.Nodes[1])
+	(&node{s, t, n.bucket, s.Connect(t)}).mustGoOn(10)
+	if problem := s.Tiers().StoreProblem(); problem != "" {
+		t.Error(problem)
+	}
+}
