@@ -2640,8 +2640,11 @@ paths:
     post:
       operationId: resumeTier
       tags: [topics]
-      summary: Let paused topics write to the store again, after a restore or a change of the store
-      description: No other server may still use their folders. It covers deleted topics too. The token must have no prefix.
+      summary: Take the tier store over, after a restore or a change of the store
+      description: |
+        It concerns the whole store, and stops the server that had it. The topics that a restore or a repair has paused go on if they match, deleted ones too.
+        After a restore, a store without the log's claim first gets 409 `tier_conflict`, and a second call adopts it. If the store fails, it gets 503 `tier_unavailable`.
+        The token must have no prefix.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topicOrPattern'
@@ -2649,7 +2652,7 @@ paths:
       responses:
         '200':
           description: Resumed
-          content: {application/json: {schema: {type: object, required: [ok, resumed], properties: {ok: {type: boolean, x-const: true}, resumed: {type: integer, format: int64, description: how many topics were paused}}}}}
+          content: {application/json: {schema: {type: object, required: [ok, resumed], properties: {ok: {type: boolean, x-const: true}, resumed: {type: integer, format: int64, description: how many topics were paused}, warning: {type: string, description: the files of a former store are left behind}}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
   /broker/topics/{topic}/tier/prune:
@@ -2657,7 +2660,7 @@ paths:
       operationId: pruneTier
       tags: [topics]
       summary: Delete the files in a topic's folder that its log does not know
-      description: A restore leaves such files. Only names like the server's own are deleted. A topic that is paused, or has both unknown and lost files, gets 409 `tier_conflict`; a pattern stops at the first topic that fails. The token must have no prefix. If the store fails, it gets 503 `tier_unavailable`, and is safe to repeat.
+      description: A restore leaves such files, and whole folders. Only names like the server's own are deleted. A topic that is paused, or has both unknown and lost files, gets 409 `tier_conflict`; a pattern stops at the first topic that fails. The token must have no prefix. If the store fails, it gets 503 `tier_unavailable`, and is safe to repeat.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topicOrPattern'
@@ -3597,7 +3600,7 @@ paths:
                             no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup,
                             backup_upkeep, lagging, disk_low, memory_full, stream_memory, series_memory, connection_limit, idempotency, overloaded, elections, slow, certificate, tokens, reload, clock, runner, pipeline, repeated_commit,
                             pipeline_loss, pipeline_memory, pipeline_rights, pipeline_dead_letters, tier_no_store, tier_failing, tier_paused, tier_late, tier_at_risk, tier_loss, tier_missing, tier_unknown,
-                            tier_damage, tier_reads_failing, tier_unreachable, tier_eviction_held,
+                            tier_damage, tier_expiring, tier_reads_failing, tier_unreachable, tier_eviction_held,
                             link, hand_over, group_full, group_loss, writes_refused, group_at_risk, group_unread, shared_groups, example_token, restored, edge, move, mixed_versions or unchecked. Later versions may add some.
                         severity: {type: string, enum: [critical, warning, notice]}
                         node_id: {type: string, description: absent for the cluster as a whole}
@@ -3734,8 +3737,18 @@ paths:
         The names of deleted keys, streams, topics, groups and pipelines go too. The hash of an idempotency key stays until its
         window ends, and that of a job's key until the job is done. Afterwards, new keys may start with a `cas` above 1, a watch
         that resumes may get a `reset`, and a follower that is far behind has to fetch the leader's files.
+
+        It also erases in the tier store, old versions of files included. Files that are a topic's archive stay unless `archives` names the topic.
       x-role: admin
-      requestBody: {required: false, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                archives: {type: array, items: {type: string}, description: the topics and patterns whose archived files go too}
       responses:
         '200':
           description: The result
@@ -3753,13 +3766,13 @@ paths:
                     description: >-
                       What may still hold deleted data: a deleted stream with forks, a pipeline with windows or a join, a compacted
                       topic within its `min_lag_ms`, a segment that is damaged or has no room to be rewritten, `quarantine/`,
-                      `incoming/`, or a stray copy of a file.
+                      `incoming/`, a stray copy of a file, a topic's files in the tier store, or that store as a whole.
                     items:
                       type: object
                       required: [kind, name, reason]
                       properties:
-                        kind: {enum: [segment, file, topic, stream, pipeline]}
-                        name: {type: string, description: empty for the streams after the first 100}
+                        kind: {enum: [segment, file, topic, stream, pipeline, store]}
+                        name: {type: string, description: 'empty for the store, and for the streams and topics after the first 100'}
                         reason: {type: string, description: 'why, and what to do about it'}
         default: {$ref: '#/components/responses/Error'}
   /admin/sealed/release:
@@ -4137,7 +4150,7 @@ components:
       required: [topic, state, files, bytes, lag_messages, lag_ms, skipped_messages]
       properties:
         topic: {type: string}
-        deleted: {type: boolean, description: only its files are left}
+        deleted: {type: boolean, description: 'only its files are left, or a restore has made the log forget this folder'}
         state: {enum: ['off', running, failing, paused, unsupported], description: '`/docs/reference-tiering` explains them'}
         reason: {type: string, description: 'why it is not running. That of a failure is only for `admin` without a prefix'}
         pattern: {type: string, description: "by which it is tiered, if that lies within the token's names"}
@@ -4149,6 +4162,7 @@ components:
         evicted_bytes: {type: integer, format: int64, description: 'of those that are only in the store, before compression'}
         evicted: {type: boolean, description: 'it has evicted messages, so its tiering cannot be turned off'}
         eviction_held: {type: string, description: 'why an eviction that is due does not happen; in detail only for `admin` without a prefix'}
+        expiring: {type: string, description: 'the lifecycle rule that will delete evicted messages; likewise'}
         files: {type: integer, format: int64}
         bytes: {type: integer, format: int64, description: of the files as they were first uploaded}
         last_upload_ms: {type: integer, format: int64, description: absent if this leader has made none}
@@ -4181,6 +4195,7 @@ components:
             required: [partition, uploaded_offset, next_offset]
             properties:
               partition: {type: integer, format: int64}
+              first_offset: {type: integer, format: int64, description: 'the messages below it are deleted, although files may still have them'}
               local_offset: {type: integer, format: int64, description: the messages from here on are on disk}
               uploaded_offset: {type: integer, format: int64, description: 'the messages below it are uploaded, or were deleted'}
               next_offset: {type: integer, format: int64}

@@ -116,9 +116,11 @@ type owner struct {
 	Tokens []string `json:"tokens,omitempty"` // of its last claims, each logged before it is written
 	Branch string   `json:"branch"`           // of the history that may use them
 
-	// Where and when the store was last held.
-	Place string `json:"place,omitempty"`
-	Epoch string `json:"epoch,omitempty"`
+	// Where and when the store was last held. Without a place, the others say nothing.
+	Place   string `json:"place,omitempty"`
+	Epoch   string `json:"epoch,omitempty"`
+	Cluster string `json:"cluster,omitempty"`
+	Term    uint64 `json:"term,omitempty"`
 
 	Heir bool `json:"heir,omitempty"` // it has taken over the owner's backup, which may lack the last tokens
 
@@ -159,6 +161,25 @@ func (o owner) log(c *broker.Call, change func(*owner)) (owner, error) {
 func (o owner) continues(c *claim) bool {
 	return slices.Contains(o.Tokens, c.Token) || slices.Contains(o.Tokens, c.heldToken()) ||
 		(o.Heir && c.TakenOver <= o.Number)
+}
+
+// holdAt notes where this leader runs.
+func (o *owner) holdAt(place string, b *broker.Broker) {
+	o.Branch = b.Branch()
+	o.Place, o.Epoch = place, lastEpoch(b)
+	o.Cluster, o.Term = "", 0
+	if st := b.Status(); len(st.LeaderChanges) > 0 {
+		o.Cluster, o.Term = st.Cluster, st.LeaderChanges[0].Term
+	}
+}
+
+// wasHeldAt reports that this leader is no copy of the last one that held the store. It has that one's very directory,
+// or was in its cluster while it led. The leaders of a copied cluster all have later terms.
+func (o owner) wasHeldAt(place string, b *broker.Broker) bool {
+	st := b.Status()
+	seen := st.LeaderChanges // the oldest last
+	sawIt := len(seen) > 0 && seen[len(seen)-1].Term <= o.Term && st.Cluster == o.Cluster
+	return o.Place == place || (o.Place != "" && sawIt)
 }
 
 // addToken never forgets that of the newest claim, which may be nil.

@@ -278,6 +278,9 @@ func TestNothingIsEvictedThatTheStoreWillDeleteBeforeRetention(t *testing.T) {
 	keep(365 * day)
 	n.Pass(day)
 	n.await("t", "it is reported", func(st tier.Status) bool { return strings.Contains(st.Expiring, "clean-up") })
+	if r := n.client.MustDo(t, "GET", "/admin/problems", ""); !bytes.Contains(r.Body, []byte(`"tier_expiring"`)) {
+		t.Errorf("%s", r.Body)
+	}
 	n.bucket.locked(func() { n.bucket.expiry = nil })
 	n.Pass(time.Hour)
 	n.await("t", "the report ends", func(st tier.Status) bool { return st.Expiring == "" })

@@ -84,6 +84,9 @@ func wasRestored(b *broker.Broker) bool {
 	return false
 }
 
+// mayHaveFiles is also true for a log that a restore has taken back to before all tiering.
+func mayHaveFiles(b *broker.Broker) bool { return b.Engine().TiersInUse() || wasRestored(b) }
+
 // hasFiles may be called with nil.
 func hasFiles(m *engine.Manifest) bool { return m != nil && (m.First < m.Next || m.Pending != nil) }
 

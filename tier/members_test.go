@@ -139,3 +139,25 @@ func TestAFoundersWrongClockDoesNotAgeTheRestoredMessages(t *testing.T) {
 		t.Errorf("the log's time is %v ahead", lead)
 	}
 }
+
+func TestAFailoverDoesNotWaitForTheStoreButACopyOfTheClusterDoes(t *testing.T) {
+	c, n := startCluster(t)
+	n.evicted(1)
+	c.Lead(c.Nodes[1])
+	s := c.Machine(c.Nodes[1])
+	n = &node{s, t, n.bucket, s.Connect(t)}
+	n.mustGoOn(10)
+	if puts := n.bucket.count("put claim"); puts != 2 {
+		t.Errorf("%d claims, so one was a request", puts)
+	}
+
+	for _, member := range c.Nodes { // so that no process has seen the last leader
+		c.Stop(member)
+	}
+	c.Start(c.Nodes[0], c.Nodes[2])
+	s = c.Machine(c.Leader())
+	(&node{s, t, n.bucket, s.Connect(t)}).mustGoOn(20)
+	if puts := n.bucket.count("put claim"); puts < 4 {
+		t.Errorf("%d claims, so there was no request", puts)
+	}
+}

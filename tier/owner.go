@@ -16,7 +16,7 @@ import (
 // One log at a time may change the files: the one that has the token of the store's newest claim. Each leader writes a
 // claim, and another after it has changed files, so older copies of its log lack the token.
 //
-// A copy that is up to date has it. So a leader in another place than the last one first writes a request, and waits.
+// A copy that is up to date has it. So a leader that may be a copy of the last one first writes a request, and waits.
 // An owner that still runs answers with a claim, which the copy lacks. Both compete for the same number, so one wins.
 // An owner that comes too late for that writes a dispute, which stops both.
 
@@ -185,7 +185,7 @@ func (k *keeper) step() error {
 	if err != nil {
 		return err
 	}
-	newest, wasHere := found.newest, o.Place == k.place
+	newest, wasHere := found.newest, o.wasHeldAt(k.place, b)
 	switch {
 	case newest == nil && o.Number == 0:
 		return k.adopt(o)
@@ -288,8 +288,7 @@ func (k *keeper) put(o owner, after, c *claim) (err error) {
 	_, err = o.log(k.call, func(o *owner) {
 		o.Number, o.Heir = c.number, false
 		if c.Kind == claimHeld {
-			o.Branch = b.Branch()
-			o.Place, o.Epoch = k.place, lastEpoch(b)
+			o.holdAt(k.place, b)
 		}
 	})
 	if err != nil {

@@ -20,7 +20,7 @@ const errMayBeLost = refusal("nothing is pruned while the only copy of some mess
 // has undone. It returns their names in the store, also after an error.
 func (s *Service) Prune(c *broker.Call, topicOrGlob string) (files []string, err error) {
 	all, err := s.manifestsOf(c, topicOrGlob)
-	if err != nil {
+	if err != nil || !mayHaveFiles(c.Broker()) {
 		return nil, err
 	}
 	for _, m := range all {

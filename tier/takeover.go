@@ -88,10 +88,10 @@ type Resumed struct {
 // missing there and still in the log.
 func (s *Service) Resume(c *broker.Call, topicOrGlob string) (done Resumed, err error) {
 	all, err := s.manifestsOf(c, topicOrGlob)
-	if err == nil {
-		err = prepare(c, nil, false) // a repair may have lost the runner's definition
+	if err != nil || !mayHaveFiles(c.Broker()) {
+		return done, err
 	}
-	if err != nil {
+	if err := prepare(c, nil, false); err != nil { // a repair may have lost the runner's definition
 		return done, err
 	}
 	var was string

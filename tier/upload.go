@@ -41,6 +41,7 @@ func (r *runner) upload(t *topic, m *engine.Manifest) error {
 	if err := r.own(); err != nil {
 		return err
 	}
+	t.listed = t.listed || m.Next == 0 // nothing was ever written there
 	if m, err = r.uploadNext(t, m, p); err != nil {
 		return err
 	}

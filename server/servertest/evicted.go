@@ -58,7 +58,7 @@ func (f *FaultyStore) LoseFiles() { f.set(filesLost) }
 // Heal ends the fault.
 func (f *FaultyStore) Heal() { f.set(healthy) }
 
-// Reads counts the requests for objects or parts of them, also those that have failed or still wait.
+// Reads counts the requests for Parquet files or parts of them, also those that have failed or still wait.
 func (f *FaultyStore) Reads() int64 { return f.reads.Load() }
 
 func (f *FaultyStore) set(fault storeFault) {
@@ -70,7 +70,7 @@ func (f *FaultyStore) set(fault storeFault) {
 
 // admit returns the error that the fault gives a request. reads is the name of the object that it reads, if any.
 func (f *FaultyStore) admit(ctx context.Context, reads string) error {
-	if reads != "" {
+	if path.Ext(reads) == ".parquet" {
 		f.reads.Add(1)
 	}
 	for {

@@ -52,7 +52,7 @@ func (g *gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		return
 	}
-	if r.Method == http.MethodPut {
+	if r.Method == http.MethodPut && strings.HasSuffix(r.URL.Path, ".parquet") {
 		select {
 		case wish := <-g.wanted:
 			wish <- &heldUpload{r, body}

@@ -28,6 +28,7 @@ const uploadSoon = `{"upload_ms":1000}`
 // tierStatus is the response to GET /broker/topics/{topic}/tier.
 type tierStatus struct {
 	State, Reason, Location string
+	EvictionHeld            string `json:"eviction_held"`
 	Files, Bytes            int
 	LagMessages             int `json:"lag_messages"`
 	SkippedMessages         int `json:"skipped_messages"`

@@ -8,7 +8,7 @@ import (
 	"ayder/test/testkit"
 )
 
-// tiers uploads a topic, by a pattern and then by name, renames its file, and deletes the topic.
+// tiers uploads a topic, by a pattern and then by name, renames its file, removes the claim, and deletes the topic.
 func (d *documentTest) tiers() {
 	const path = "/broker/topics/tiered.a/tier"
 	for _, call := range []documentCall{
@@ -32,6 +32,7 @@ func (d *documentTest) tiers() {
 	})
 	files, _ := filepath.Glob(status.Location + "/*/*.parquet")
 	testkit.Must(d, os.Rename(files[0], filepath.Join(filepath.Dir(files[0]), "0000000007-undone.parquet")))
+	testkit.Must(d, os.RemoveAll(filepath.Join(status.Location, "..", "..", "_owners")))
 	for _, call := range []documentCall{
 		{409, "POST", path + "/prune", "", ""},
 		{200, "POST", "/broker/topics/tiered.b/produce?partition=0", "v", ""},

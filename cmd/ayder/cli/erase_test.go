@@ -2,11 +2,14 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/spf13/pflag"
 )
 
 func TestEraseGivesUpOnAFrozenServer(t *testing.T) {
@@ -17,7 +20,8 @@ func TestEraseGivesUpOnAFrozenServer(t *testing.T) {
 		}
 		c.options.Transport = slowLink(time.Hour)
 		began := time.Now()
-		err = erase(nil)(&session{ctx: t.Context(), client: c, Streams: Streams{Out: t.Output()}}, nil)
+		run := erase(pflag.NewFlagSet("erase", pflag.ContinueOnError))
+		err = run(&session{ctx: t.Context(), client: c, Streams: Streams{Out: t.Output()}}, nil)
 		if took := time.Since(began); err == nil || took > 2*time.Minute {
 			t.Errorf("after %v: %v", took, err)
 		}
@@ -48,6 +52,21 @@ func TestEraseGoesByTheLastLine(t *testing.T) {
 		}), "erase")
 		if (code == 0) != (want == complete) || !strings.Contains(out, want) || strings.Contains(out, "elapsed_ms") {
 			t.Errorf("%s: exit status %d: %s", first, code, out)
+		}
+	}
+}
+
+func TestEraseNamesArchivesOnlyWhenAsked(t *testing.T) {
+	server := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		_, _ = fmt.Fprintf(w, `{"ok":true,"kept":[{"kind":"store","reason":%q}]}`, "it got <"+string(body)+">")
+	})
+	for want, args := range map[string][]string{
+		"store is not erased: it got <>":    {"erase"},
+		`it got <{"archives":["a","b.*"]}>`: {"erase", "--archives", "a", "--archives", "b.*"},
+	} {
+		if out, code := run(t, server, args...); code != 1 || !strings.Contains(out, want) {
+			t.Errorf("%v: exit status %d: %s", args, code, out)
 		}
 	}
 }
