@@ -318,3 +318,21 @@ func TestAStoreThatRefusesClaimsDoesNotFillTheLog(t *testing.T) {
 		t.Errorf("the log has %d more entries", more)
 	}
 }
+
+func TestAnIdleOwnerMakesOneReadForEachLook(t *testing.T) {
+	n := start(t).withFiles(1)
+	n.Pass(time.Minute)
+	n.awaitClaim(2)
+	testkit.Eventually(t, "the first is deleted", func() bool { return n.bucket.count("delete claim") == 1 })
+	n.HoldBackground()
+	others := func() int { return n.bucket.count("put claim") + n.bucket.count("list claim") }
+	before := others()
+	for range 20 {
+		reads := n.bucket.count("get claim")
+		n.Pass(5 * time.Second)
+		testkit.Eventually(t, "it looks", func() bool { return n.bucket.count("get claim") > reads })
+	}
+	if more := others() - before; more > 0 {
+		t.Errorf("%d other requests", more)
+	}
+}

@@ -31,6 +31,7 @@ type tierStatus struct {
 	EvictionHeld            string `json:"eviction_held"`
 	Files, Bytes            int
 	LagMessages             int `json:"lag_messages"`
+	LagMs                   int `json:"lag_ms"`
 	SkippedMessages         int `json:"skipped_messages"`
 	MissingFiles            int `json:"missing_files"`
 	UnknownFiles            int `json:"unknown_files"`
@@ -124,16 +125,15 @@ func (w tieredWords) filesHave(want string) {
 	}
 }
 
-// staysPaused shows that t's files stay as they are, although the uploader works: it uploads a new topic.
+// staysPaused shows that no file changes, not even for a new topic whose upload is overdue.
 func (w tieredWords) staysPaused(files map[string]string) {
 	w.Helper()
 	w.must("POST", "/broker/topics", `{"name":"new","partitions":1}`)
 	w.must("PUT", "/broker/topics/new/tier", uploadSoon)
 	w.c.MustProduce(w.T, "new", 0, []byte("x"))
-	awaitTier(w.T, w.server.Addr, "new", func(s tierStatus) bool { return s.caughtUp() && s.Files == 1 })
+	awaitTier(w.T, w.server.Addr, "new", func(s tierStatus) bool { return s.State == "paused" && s.LagMs > 2500 })
 	w.await(func(s tierStatus) bool { return s.State == "paused" })
 	now := tierFiles(w.T, w.store)
-	maps.DeleteFunc(now, func(name, _ string) bool { return strings.HasPrefix(name, "new/") })
 	if !maps.Equal(now, files) {
 		w.Fatalf("the files %v have become %v", slices.Sorted(maps.Keys(files)), slices.Sorted(maps.Keys(now)))
 	}

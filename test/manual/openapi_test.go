@@ -867,6 +867,7 @@ var clusterOnly = []string{
 	"HistoryPeriod.quota", "HistoryPeriod.steal", ".findings[].advice", // these depend on the host
 	"} 200.cluster", "Shown.cluster", // these share their schemas with the items of lists
 	".deleted_topics",                     // this takes a read that is held up, as in package api
+	".expiring",                           // this takes a bucket with a lifecycle rule, as in package tier
 	"/prune 200.warning",                  // this takes a restored log
 	".late", ".at_risk", ".skipped_at_ms", // these take hours of a failing tier store, as in package integration
 	"/tier 200.deleted", ".tiers[].partitions", // the list and the status share a schema
