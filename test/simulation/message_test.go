@@ -155,7 +155,7 @@ func (v view) page(topic string, at client.Position, limit int) (page resetPage,
 // each visits the messages of a partition within a range. It fails if retention has taken some meanwhile.
 func (v view) each(topic string, partition int, r client.Range, visit func(*testkit.Message)) error {
 	for from := r.Earliest; from < r.Next; {
-		page, err := v.page(topic, client.Position{Partition: partition, Offset: from}, 1000)
+		page, err := v.page(topic, client.Position{Partition: partition, Offset: from}, int(min(r.Next-from, 1000)))
 		if err != nil {
 			return err
 		}

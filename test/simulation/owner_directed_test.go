@@ -141,10 +141,13 @@ func TestAnEvictionOvertakesARead(t *testing.T) {
 // Its disk hangs, so it has handed over before its term can end. The successor's claim is no copy's.
 func TestADeposedLeaderDoesNotTakeItselfForACopy(t *testing.T) {
 	tiers := newTieredWorld(t, 3)
-	first, second := tiers.main.members[0], tiers.main.members[1]
-	second.demandLead(first)
-	time.Sleep(time.Second) // in which it requests the store
-	hangDisk(second, 10*time.Second)
+	first := tiers.main.members[0]
+	first.hold(false)
+	blackout(first, ms) // so that the next leader has not seen the first one, and requests the store
+	<-tiers.claimants
+	first.release()
+	tiers.await("the first node", first.ready)
+	hangDisk(first, 10*time.Second)
 	first.takeLead()
 	time.Sleep(time.Minute)
 	tiers.write()

@@ -246,7 +246,7 @@ func (t *tiering) operate(c *client.Client) error {
 		if t.usesWrongStore() { // A resume would adopt it.
 			return nil
 		}
-		if t.writing && oneIn(3) && strings.HasPrefix(st.Topic, "history.") {
+		if t.writing && oneIn(2) && strings.HasPrefix(st.Topic, "history.") && st.Topic != overtakenTopic {
 			err = errors.Join(err, t.giveUp(c, st))
 		} else {
 			t.putBack(st)

@@ -24,8 +24,8 @@ const (
 	commonOneIn  = 10          // a block is common if one run in so many executes it
 )
 
-// measuredDirs are measured with all packages below them, except those for tests.
-var measuredDirs = []string{"aof", "backup", "raftlog", "client"}
+// measuredDirs are measured with all packages below them, except those for tests. So is any file with a branch.
+var measuredDirs = []string{"aof", "backup", "raftlog", "client", "tier"}
 
 // reachedLine is printed when a run first executes a block. So a run that ends abruptly has nothing to flush.
 var reachedLine = regexp.MustCompile(`(?m)^REACHED (\S+) (\d+)$`)
@@ -61,6 +61,15 @@ func (o overlay) measure(root string) (*reach, error) {
 		}
 		r.files = append(r.files, files...)
 	}
+	list, err := os.ReadFile(filepath.Join(root, branchesFile))
+	if err != nil {
+		return nil, err
+	}
+	for line := range strings.Lines(string(list)) {
+		if file, named := strings.CutPrefix(strings.TrimSpace(line), "@ "); named && !slices.Contains(r.files, file) {
+			r.files = append(r.files, file)
+		}
+	}
 	texts := map[string]string{}
 	for _, file := range r.files {
 		path := filepath.Join(root, file)
@@ -72,10 +81,6 @@ func (o overlay) measure(root string) (*reach, error) {
 			return nil, err
 		}
 		texts[file], o[path] = text, instrument(file, text, r.blocks[file])
-	}
-	list, err := os.ReadFile(filepath.Join(root, branchesFile))
-	if err != nil {
-		return nil, err
 	}
 	return r, r.findBranches(string(list), texts)
 }

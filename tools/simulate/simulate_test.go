@@ -66,6 +66,11 @@ func TestEveryPlantedFaultStillApplies(t *testing.T) {
 	}
 }
 
+func TestEveryBranchIsStillFound(t *testing.T) {
+	_, err := (overlay{}).measure("../..")
+	testkit.Must(t, err)
+}
+
 func TestAFailureIsRepeatedWithWhatDecidesIt(t *testing.T) {
 	o, err := parse(flag.NewFlagSet("", flag.ContinueOnError),
 		strings.Fields("-nodes 3 -seeds 5-9 -table -faults kill,cut"))
