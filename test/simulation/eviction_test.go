@@ -222,9 +222,9 @@ func (t *tiering) overtakeRead() (err error) {
 		rule := fmt.Sprintf(`{"upload_ms":500,"local_ms":%d}`, d.Milliseconds())
 		s.do("PUT", "/broker/topics/"+overtakenTopic+"/tier", rule)
 	}
-	write := func(ahead time.Duration) (a *attempt) {
+	write := func(size int, ahead time.Duration) (a *attempt) {
 		s.await("a message", func() error {
-			a = l.next()
+			a = l.nextOfSize(size)
 			a.time = time.Now().Add(ahead)
 			at, err := s.admin().Produce(ctx, overtakenTopic, a.forClient())
 			l.record(a, &at, err)
@@ -233,19 +233,18 @@ func (t *tiering) overtakeRead() (err error) {
 		return a
 	}
 	keepLocal(time.Second)
-	write(time.Hour) // or the search would skip the file
-	from := write(0)
+	write(1, time.Hour) // or the search would skip the file
+	from := write(1, 0)
 	n := pick(s.members...)
 	if !within(faultMax, func() bool { return n.serving() && n.hasEvictedAll(overtakenTopic) }) {
 		return errors.New("nothing is evicted")
 	}
 	evicted := slices.DeleteFunc(t.stored(), func(f *tierFile) bool { return f.folder.topic != overtakenTopic })
 	keepLocal(time.Hour)
-	s.fillSegments(1)
-	wanted := write(0)
+	wanted := write(t.sized(ballastBytes), 0) // so that its segment is worth a rewrite
 	s.fillSegments(2)
 	time.Sleep(2 * waits)
-	write(0)
+	write(1, 0)
 	s.appliedOnAll()
 	t.bucket.slowFiles = map[string]time.Time{}
 	for _, f := range evicted {
