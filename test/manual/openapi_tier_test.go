@@ -81,6 +81,10 @@ func (d *documentTest) eviction() {
 	files, _ := filepath.Glob(status.Location + "/*/*.parquet")
 	body := fmt.Sprintf(`{"file":%q}`, files[1])
 	d.call(documentCall{409, "POST", path + "/tier/give-up", body, ""})
-	testkit.Must(d, os.Remove(files[1]))
+	testkit.Must(d, os.Rename(files[1], filepath.Join(filepath.Dir(files[1]), "0000000007-undone.parquet")))
+	d.call(documentCall{409, "POST", path + "/tier/prune", "", ""})
+	d.call(documentCall{200, "GET", "/broker/tiers", "", ""})
+	d.call(documentCall{200, "GET", path + "/tier", "", ""})
 	d.call(documentCall{200, "POST", path + "/tier/give-up", body, ""})
+	d.call(documentCall{200, "POST", path + "/tier/prune", "", ""})
 }
