@@ -42,7 +42,7 @@ func (q ManifestSearch) First(reached func(*engine.TierFile) bool) (before, foun
 			high = middle
 			continue
 		}
-		switch f, err := q.read(s, number); {
+		switch f, err := ReadManifestEntry(q.Log, s, number); {
 		case err != nil && q.isDropped(s, number):
 			low = number + 1
 		case err != nil:
@@ -77,9 +77,15 @@ func (q ManifestSearch) isDropped(s record.Stream, number uint64) bool {
 
 var errNoEntry = errors.New("it is missing")
 
-func (q ManifestSearch) read(s record.Stream, number uint64) (f *engine.TierFile, err error) {
+// SectionReader is the part of a Reader that a log without a server has too.
+type SectionReader interface {
+	Read(s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool) (next uint64, err error)
+}
+
+// ReadManifestEntry blocks.
+func ReadManifestEntry(log SectionReader, s record.Stream, number uint64) (f *engine.TierFile, err error) {
 	err = errNoEntry
-	_, readErr := q.Log.Read(s, number, number+1, true, func(sec record.Section) bool {
+	_, readErr := log.Read(s, number, number+1, true, func(sec record.Section) bool {
 		it := sec.Records()
 		it.Skip(int(number - sec.Base))
 		if m, ok := it.Next(); ok {

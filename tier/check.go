@@ -1,24 +1,22 @@
 package tier
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"strings"
 
 	"ayder/backup/objstore"
+	"ayder/broker"
 	"ayder/engine"
 	"ayder/internal/record"
 )
 
 // Check verifies a store against the log of a server that is not running. It changes nothing.
 type Check struct {
-	Store objstore.Store
-	State *engine.Engine
-	Log   interface {
-		Read(s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool) (uint64, error)
-	}
+	Store    objstore.Store
+	State    *engine.Engine
+	Log      broker.SectionReader
 	Progress func(files, bytes uint64) // is called after each file
 
 	files, bytes, bad uint64
@@ -63,19 +61,9 @@ func (c *Check) Run(ctx context.Context, out io.Writer) (sound bool, err error) 
 func (c *Check) eachEntry(m *engine.Manifest, visit func(*engine.TierFile) error) error {
 	s := engine.ManifestStream(m.Topic)
 	for number := c.State.SkipGaps(s, m.First); number < m.Next; number = c.State.SkipGaps(s, number+1) {
-		var f *engine.TierFile
-		var malformed error
-		_, err := c.Log.Read(s, number, number+1, true, func(sec record.Section) bool {
-			var entry record.Record
-			records := sec.Records()
-			records.Skip(int(number - sec.Base))
-			if records.Read(&entry) {
-				f, malformed = engine.ReadTierFile(&entry)
-			}
-			return false
-		})
-		if f == nil {
-			return fmt.Errorf("the list of files: %w", unreadable(number, cmp.Or(err, malformed)))
+		f, err := broker.ReadManifestEntry(c.Log, s, number)
+		if err != nil {
+			return fmt.Errorf("the list of files: %w", unreadable(number, err))
 		}
 		if err := visit(f); err != nil {
 			return err
