@@ -46,6 +46,12 @@ func (a *answer) isObject() bool {
 	return !a.isHTML() && (a.header.Get("ETag") != "" || a.header.Get("Last-Modified") != "")
 }
 
+// isPart tells whether a successful GET was answered with a range, which may look like anything. rclone sends one with
+// the status 200.
+func (a *answer) isPart() bool {
+	return a.status == http.StatusPartialContent || a.header.Get("Content-Range") != ""
+}
+
 // isWriteResult tells whether a successful PUT or DELETE was answered by a store, which has little to say.
 func (a *answer) isWriteResult() bool {
 	return len(bytes.TrimSpace(a.body)) == 0 ||

@@ -93,6 +93,13 @@ func TestAWrongRangeIsRefused(t *testing.T) {
 	if got, size, err := get(http.StatusOK, "0123456", ""); got != "234" || size != 7 || err != nil {
 		t.Errorf("from a store that ignores ranges: %q of %d, %v", got, size, err)
 	}
+	for body, contentRange := range map[string]string{"234": "bytes 2-4/7", "0123456": "bytes 0-6/7"} {
+		if got, size, err := get(http.StatusOK, body, contentRange); got != "234" || size != 7 || err != nil {
+			t.Errorf("%s with the status 200: %q of %d, %v", contentRange, got, size, err)
+		}
+	}
+	_, _, err := get(http.StatusOK, "012", "bytes 0-2/7")
+	mustSay(t, err, "answers bytes=2-4")
 	for _, c := range [][2]string{
 		{"012", "bytes 0-2/7"}, {"23", "bytes 2-4/7"}, {"234", "bytes 2-4/*"}, {"234", ""}, {"", "bytes 2-4/-1"},
 	} {

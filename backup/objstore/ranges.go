@@ -53,7 +53,7 @@ func (b *bucket) GetRange(ctx context.Context, name string, off, n int64) (data 
 		method: http.MethodGet, key: b.key(name), header: http.Header{"Range": {span}},
 		accepts: func(a *answer) bool {
 			got = a
-			return a.status == http.StatusPartialContent || a.isObject() // a part may look like anything
+			return a.isPart() || a.isObject()
 		},
 	})
 	switch {
@@ -68,19 +68,24 @@ func (b *bucket) GetRange(ctx context.Context, name string, off, n int64) (data 
 		return cutRange(data, off, n), int64(len(data)), err
 	case err != nil:
 		return nil, 0, b.explainMissing(ctx, name, err)
-	case got.status != http.StatusPartialContent: // the store, or a proxy, ignores ranges
-		return cutRange(got.body, off, n), int64(len(got.body)), nil
 	}
 	sent := got.header.Get("Content-Range")
+	if !got.isPart() || sent == contentRange(0, int64(len(got.body)), int64(len(got.body))) {
+		return cutRange(got.body, off, n), int64(len(got.body)), nil // the store, or a proxy, may ignore ranges
+	}
 	_, total, _ := strings.Cut(sent, "/")
 	size, err = strconv.ParseInt(total, 10, 64)
 	start, end := clampRange(off, n, size)
 	if err != nil || size < 0 || int64(len(got.body)) != end-start ||
-		(size > 0 && sent != fmt.Sprintf("bytes %d-%d/%d", start, end-1, size)) {
+		(size > 0 && sent != contentRange(start, end, size)) {
 		return nil, 0, fmt.Errorf("%s answers %s of %s with %d bytes as %.60q",
 			b.endpoint, span, name, len(got.body), sent)
 	}
 	return got.body, size, nil
+}
+
+func contentRange(start, end, size int64) string {
+	return fmt.Sprintf("bytes %d-%d/%d", start, end-1, size)
 }
 
 func (d directory) GetRange(ctx context.Context, name string, off, n int64) ([]byte, int64, error) {
@@ -122,7 +127,7 @@ func (d directory) readRange(w *watchdog, path string, off, n int64) (data []byt
 		return nil, 0, err
 	}
 	data = make([]byte, end-start)
-	if _, err := io.ReadFull(&watchedReader{from: f, w: w}, data); err != nil {
+	if _, err := io.ReadFull(&watchedReader{from: progressReader{w.ctx, f}, w: w}, data); err != nil {
 		return nil, 0, fmt.Errorf("reading %s: %w", path, err)
 	}
 	return data, size, nil

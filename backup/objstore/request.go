@@ -108,11 +108,11 @@ func (b *bucket) exchange(w *watchdog, r request, k keys) (*answer, error) {
 	}
 	defer in.Body.Close()
 	w.progress()
-	limit := int64(answerBytesMax)
+	limit, from := int64(answerBytesMax), io.Reader(in.Body)
 	if r.method == http.MethodGet && r.key != "" && in.StatusCode/100 == 2 {
-		limit = objectBytesMax
+		limit, from = objectBytesMax, progressReader{w.ctx, from}
 	}
-	body, err := readAll(w, io.LimitReader(in.Body, limit+1), in.ContentLength)
+	body, err := readAll(w, io.LimitReader(from, limit+1), in.ContentLength)
 	if err != nil {
 		return nil, unavailable(fmt.Errorf("the answer of %s breaks off: %w", b.endpoint, err))
 	} else if int64(len(body)) > limit {
