@@ -127,14 +127,27 @@ func (sr *streamRead) offload(r pageRead, warm bool, done func(error)) {
 	pg, memory := r.target(), sr.stream.conn.memory.beginChunk()
 	pg.Limiter, pg.Bytes = memory, min(max(sr.behind, pg.Bytes), wire.PageBytes)
 	memory.chunkBytes, memory.offLoop = pg.Bytes+streamChunkBytes, warm
-	sr.stream.offload(renderJobOf(r, sr.stream.conn.loop.server.broker), done)
+	job := renderJobOf(r, sr.stream.conn.loop.server.broker)
+	job.read = func(reader broker.Reader, block bool) error { return r.read(sr.readerFrom(reader), block) }
+	sr.stream.offload(job, done)
+}
+
+// readerFrom has an export wait out a short failure of the tier store, because its client would have to begin again.
+func (sr *streamRead) readerFrom(r broker.Reader) broker.Reader {
+	if !sr.untilEnd {
+		return r
+	}
+	return broker.Patiently(r, func() bool { return true })
 }
 
 // sendLarge sends the one message of pg as a chunk that all streams of that style share. Then it calls sent.
 func (sr *streamRead) sendLarge(pg *page.Page, style string, fail func(error), sent func(payload int)) {
+	if sr.untilEnd { // no other stream should wait as long
+		style += " export"
+	}
 	key := sharedChunkKey{stream: pg.Stream, offset: pg.First, style: style}
 	sr.stream.share(key, func(p *sharedChunk, r broker.Reader) error {
-		err := pg.Read(r, true)
+		err := pg.Read(sr.readerFrom(r), true)
 		if pg.Count > 0 { // or it has gone meanwhile, and the next read finds out why
 			p.text, p.payload = pg.Out, pg.Payload
 		}

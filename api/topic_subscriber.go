@@ -109,10 +109,11 @@ func (sub *topicSubscriber) markDue(n uint32) {
 }
 
 // markDueAgain lets a partition keep its turn while it is at evicted messages that are fetched. If more than
-// streamPartsMax took turns with a chunk each, the cache would have to hold a row group of them all.
+// streamPartsMax took turns with a chunk each, the cache would have to hold a row group of them all. In an export
+// no partition is in a hurry, so it also keeps its turn while they are on their way.
 func (sub *topicSubscriber) markDueAgain(b *broker.Broker, p *page.Part) {
 	n := p.Stream.Partition
-	if b.IsEvicted(p.Stream, p.Next, p.End) && b.FetchedEnd(p.Stream, p.Next, p.Next+1) > p.Next {
+	if b.IsEvicted(p.Stream, p.Next, p.End) && (sub.untilEnd || b.FetchedEnd(p.Stream, p.Next, p.Next+1) > p.Next) {
 		sub.due = slices.DeleteFunc(sub.due, func(due uint32) bool { return due == n })
 		sub.isDue[n], sub.due = true, slices.Insert(sub.due, 0, n)
 	}
@@ -143,7 +144,11 @@ func (sub *topicSubscriber) moveTo(l *loop, p *engine.Partition, offset uint64) 
 
 // takeDue returns the partitions for the next chunk. A search by time takes them all, because the first id ends it.
 func (sub *topicSubscriber) takeDue(l *loop, t *engine.Topic) (parts []page.Part, err error) {
-	for len(sub.due) > 0 && (len(parts) < streamPartsMax || sub.since != 0) {
+	most := streamPartsMax
+	if t.Partitions() > streamPartsMax && l.engine.Manifest(t.ID()).HasEvicted() {
+		most = evictedPartsMax
+	}
+	for len(sub.due) > 0 && (len(parts) < most || sub.since != 0) {
 		n := sub.due[0]
 		sub.due, sub.isDue[n] = sub.due[1:], false
 		p := t.Partition(n)

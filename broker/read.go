@@ -184,10 +184,11 @@ type topicReader struct {
 	log    Reader
 	tiers  *tierReader
 	clock  *logClock
+	manner RemoteManner
 }
 
 func newTopicReader(e *engine.Engine, log Reader, remote Remote, clock *logClock) topicReader {
-	return topicReader{e, log, newTierReader(e, remote), clock}
+	return topicReader{engine: e, log: log, tiers: newTierReader(e, remote), clock: clock}
 }
 
 // WaitWith implements eval.WorkerReader.
@@ -219,7 +220,7 @@ func (r topicReader) ReadSince(
 	p := r.rocket(s)
 	if p == nil {
 		nowMs, leadMs := r.clock.nowAndLead()
-		q := tierRead{stream: s, at: offset, end: end, block: true, search: true, sinceMs: sinceMs}
+		q := tierRead{stream: s, at: offset, end: end, block: true, search: true, sinceMs: sinceMs, manner: r.manner}
 		return r.tiers.read(r.log, q, func(sec record.Section) bool {
 			return misdated(&sec, sinceMs, nowMs-leadMs, leadMs) || visit(sec)
 		})
@@ -285,7 +286,7 @@ func (r topicReader) readAcrossHoles(
 	s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool,
 ) (uint64, error) {
 	if !r.engine.MayHaveHoles(s) {
-		return r.tiers.read(r.log, tierRead{stream: s, at: offset, end: end, block: block}, visit)
+		return r.tiers.read(r.log, tierRead{stream: s, at: offset, end: end, block: block, manner: r.manner}, visit)
 	}
 	at, more := offset, true // the closures move these to the heap, which other reads must not pay for
 	skipTo := func(next uint64) {

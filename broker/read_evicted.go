@@ -14,6 +14,26 @@ func (b *Broker) IsEvicted(s record.Stream, first, end uint64) bool {
 	return first < end && first < b.options.Engine.LocalFloor(s)
 }
 
+// Patiently returns a Reader for work that cannot be resumed. It waits out a short failure of the tier store, for as
+// long as patient returns true. r must be a worker's own.
+func Patiently(r Reader, patient func() bool) Reader {
+	if topics, ok := r.(topicReader); ok {
+		topics.manner.Patient = patient
+		return topics
+	}
+	return r
+}
+
+// Peeking returns a Reader for messages that will be read again, so the cache of evicted ones must not take them for
+// done with. r must be a worker's own.
+func Peeking(r Reader) Reader {
+	if topics, ok := r.(topicReader); ok {
+		topics.manner.Peeks = true
+		return topics
+	}
+	return r
+}
+
 // WaitingOnlyIf returns a Reader whose Read waits for the tier store only while mayWait returns true. Otherwise it
 // begins the fetch and stops with ErrFetching, also if the store is failing. So a page can end with what it has, and
 // holds no memory during a wait.

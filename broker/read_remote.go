@@ -19,7 +19,8 @@ const (
 // problem.Damaged.
 type Remote interface {
 	// Read visits the messages of a range and no others, until visit returns false. It skips those that are deleted
-	// or in a repair's gap; any other that it lacks is an error. It may cut the log's sections anywhere. It blocks.
+	// or in a repair's gap; any other that it lacks is an error. It may cut the log's sections anywhere. It blocks
+	// for as long as bytes arrive from the store.
 	Read(q RemoteRead, visit func(record.Section) bool) error
 	// Prefetch is the Broker's.
 	Prefetch(s record.Stream, offset uint64, done func()) (ready bool, err error)
@@ -33,6 +34,13 @@ type RemoteRead struct {
 	Offset, End uint64
 	SinceMs     uint64            // older messages may be skipped
 	Aside       func(wait func()) // runs every wait
+	RemoteManner
+}
+
+// RemoteManner is what the user of a Reader has said about its reads.
+type RemoteManner struct {
+	Patient func() bool // see Patiently; may be nil
+	Peeks   bool        // see Peeking
 }
 
 // ErrNoTierStore is the error of reading evicted messages on a node that has no store.
@@ -81,6 +89,7 @@ type tierRead struct {
 	at, end       uint64 // what is left of it
 	block, search bool
 	sinceMs       uint64 // of a search
+	manner        RemoteManner
 
 	visit   func(record.Section) bool
 	next    uint64 // behind the last section visited
@@ -133,7 +142,9 @@ func (t *tierReader) readRemote(end uint64) error {
 	case t.remote == nil:
 		return ErrNoTierStore
 	}
-	q := RemoteRead{Stream: t.stream, Offset: t.at, End: end, SinceMs: t.sinceMs, Aside: t.aside}
+	q := RemoteRead{
+		Stream: t.stream, Offset: t.at, End: end, SinceMs: t.sinceMs, Aside: t.aside, RemoteManner: t.manner,
+	}
 	if err := t.remote.Read(q, t.pass); err != nil || t.stopped {
 		return err
 	}

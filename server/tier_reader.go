@@ -6,7 +6,7 @@ import "ayder/tier/remote"
 func (st *store) newTierReader() *remote.Reader {
 	return remote.New(remote.Options{
 		Store: st.o.TierStore, Engine: st.engine, NewReader: st.newReader, Memory: st.o.Config.Budget(),
-		Loops: st.o.Config.Loops, Logger: st.o.Logger, Background: background,
+		Loops: st.o.Config.Loops, Logger: st.o.Logger, Clock: st.o.Clock, Background: background,
 	})
 }
 

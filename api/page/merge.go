@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strconv"
+	"sync/atomic"
 
 	"ayder/api/wire"
 	"ayder/broker"
@@ -75,7 +76,9 @@ func (m *Merge) Read(buffers *budget.Buffers, r broker.Reader, block bool) (err 
 	m.chose = false
 	scanner := r
 	if block && m.Broker != nil {
-		scanner = m.prepareEvicted(m.Broker, r)
+		var stop func()
+		scanner, stop = m.prepareEvicted(m.Broker, r)
+		defer stop()
 	}
 	order, size, err := m.choose(scanner, block)
 	m.advance()
@@ -92,16 +95,23 @@ func (m *Merge) Read(buffers *budget.Buffers, r broker.Reader, block bool) (err 
 	return err
 }
 
-// prepareEvicted begins to fetch the evicted parts side by side, and returns the reader for choose.
-func (m *Merge) prepareEvicted(b *broker.Broker, r broker.Reader) broker.Reader {
-	scanner := r
-	for _, p := range m.Parts {
-		if b.IsEvicted(p.Stream, p.Next, p.End) {
-			_, _ = b.Prefetch(p.Stream, p.Next, nil) // The scan gets the error.
-			scanner = b.WaitingOnlyIf(r, func() bool { return !m.chose })
+// prepareEvicted has the evicted parts fetched side by side until stop is called, and returns the reader for choose.
+func (m *Merge) prepareEvicted(b *broker.Broker, r broker.Reader) (scanner broker.Reader, stop func()) {
+	var stopped atomic.Bool
+	var prefetch func(record.Stream, uint64)
+	prefetch = func(s record.Stream, offset uint64) {
+		if !stopped.Load() {
+			_, _ = b.Prefetch(s, offset, func() { prefetch(s, offset) }) // The scan gets the error.
 		}
 	}
-	return scanner
+	scanner = r
+	for _, p := range m.Parts {
+		if b.IsEvicted(p.Stream, p.Next, p.End) {
+			prefetch(p.Stream, p.Next)
+			scanner = b.WaitingOnlyIf(broker.Peeking(r), func() bool { return !m.chose })
+		}
+	}
+	return scanner, func() { stopped.Store(true) }
 }
 
 func (m *Merge) unread() (messages uint64) {
@@ -181,7 +191,7 @@ func (m *Merge) scan(p *Part, r broker.Reader, block bool) (err error) {
 		size += e.size
 	}
 	pg, skipUntil := &m.Page, m.Page.skipped+skippedBytesMax/len(m.Parts)
-	p.scanned, err = m.visit(p, p.scanned, r, block, func(offset uint64, rec *record.Record) bool {
+	p.scanned, err = m.visit(p, p.scanned, p.End, r, block, func(offset uint64, rec *record.Record) bool {
 		if !pg.Filter.passes(rec) {
 			pg.skipped += skippedBytes(rec)
 			if pg.skipped >= skipUntil {
@@ -209,10 +219,11 @@ func (m *Merge) render(texts []byte, p *Part, r broker.Reader, block bool) ([]by
 			left[0].read = true // compaction has removed it since it was chosen
 		}
 	}
-	next, err := m.visit(p, p.Next, r, block, func(offset uint64, rec *record.Record) bool {
+	end := left[len(left)-1].offset + 1 // A read that ends by itself tells a cache what it is done with.
+	next, err := m.visit(p, p.Next, end, r, block, func(offset uint64, rec *record.Record) bool {
 		skipTo(offset)
-		if len(left) == 0 || left[0].offset > offset {
-			return len(left) > 0
+		if left[0].offset > offset {
+			return true
 		}
 		e := &left[0]
 		pg.fits(0) // it has had memory since it was chosen
@@ -224,7 +235,7 @@ func (m *Merge) render(texts []byte, p *Part, r broker.Reader, block bool) ([]by
 		e.read = true
 		e.payload = len(rec.Key) + len(rec.Value)
 		left = left[1:]
-		return len(left) > 0
+		return true
 	})
 	skipTo(next)
 	return texts, err
@@ -261,11 +272,11 @@ func (m *Merge) interleave(order []*Part, texts []byte) {
 	}
 }
 
-// visit is Visit for the messages of p from next on. It notes if one is missing.
+// visit is Visit for the messages of p. It notes if one is missing.
 func (m *Merge) visit(
-	p *Part, next uint64, r broker.Reader, block bool, f func(uint64, *record.Record) bool,
+	p *Part, next, end uint64, r broker.Reader, block bool, f func(uint64, *record.Record) bool,
 ) (uint64, error) {
-	next, missing, err := Visit(r, p.Stream, next, p.End, block, &m.Page.message, f)
+	next, missing, err := Visit(r, p.Stream, next, end, block, &m.Page.message, f)
 	if missing && err == nil {
 		m.Lost = p
 	}

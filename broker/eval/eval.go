@@ -30,6 +30,8 @@ type Env struct {
 
 	// KeepCompressed returns a Reader whose Read may leave those sections compressed for which keep returns true.
 	KeepCompressed func(r Reader, keep func(record.Section) bool) Reader
+	// Patiently returns a Reader that waits out a short failure of the tier store, while patient returns true.
+	Patiently func(r Reader, patient func() bool) Reader
 }
 
 // Reader finds stored records. One belongs to one goroutine.

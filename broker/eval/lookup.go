@@ -95,7 +95,7 @@ func (t *Task) loadTable(source int, w *Worker, table *query.LookupTable) error 
 	in := &t.Inputs[source]
 	l, limits := tableLoader{LookupTable: table}, t.limits()
 	l.aim(t.env, in.Topic())
-	reader, page := pausingReader{w.readers[0], t.pause}, &w.pages[0]
+	reader, page := pausingReader{t.reader(0, w), t.pause}, &w.pages[0]
 	for {
 		done, err := l.load(t.env, reader, page)
 		w.pool.scanned.Add(uint64(len(page.messages)))

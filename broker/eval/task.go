@@ -60,7 +60,7 @@ func (t *Task) Run(ctx context.Context, env *Env, w *Worker) (answer []byte, err
 		if err := t.reserve(in, len(in.extents)*patternExtentBytes); err != nil {
 			return nil, err
 		}
-		if err := in.SeekTimes(env.Engine, w.Reader(), t.proceed); err != nil {
+		if err := in.SeekTimes(env.Engine, t.reader(0, w), t.proceed); err != nil {
 			return nil, err
 		}
 	}
@@ -82,10 +82,14 @@ func (e *Env) stateBytesMax() int {
 }
 func (e *Env) outputBytesMax() int { return min(queryOutputMax, e.Memory.Share(4*queryOutputMax)) }
 
+func (t *Task) hasTime() bool { return t.ctx.Err() == nil && netpoll.Now()-t.Began < int64(t.Timeout) }
+
+func (t *Task) reader(i int, w *Worker) Reader { return t.env.Patiently(w.readers[i], t.hasTime) }
+
 func (t *Task) limits() query.Limits {
 	expired := func() bool {
 		t.pause() // here too, because one page may take long to decode
-		return t.ctx.Err() != nil || netpoll.Now()-t.Began >= int64(t.Timeout)
+		return !t.hasTime()
 	}
 	return query.Limits{
 		StateBytes: t.env.stateBytesMax() - t.reserved, OutputBytes: t.env.outputBytesMax(), Expired: expired,
@@ -113,7 +117,7 @@ func (t *Task) proceed() error {
 
 func (t *Task) scan(source int, w *Worker) *scan {
 	s := &scan{
-		Input: &t.Inputs[source], engine: t.env.Engine, reader: w.readers[source], page: &w.pages[source],
+		Input: &t.Inputs[source], engine: t.env.Engine, reader: t.reader(source, w), page: &w.pages[source],
 		pause: t.pause, proceed: t.proceed,
 	}
 	if times := s.times(); times != allTimes {

@@ -387,6 +387,62 @@ func (w *twins) heal(addr string) {
 	})
 }
 
+// prolongOutage lets time pass once a node's store fails, so that exports and queries stop waiting for it.
+func prolongOutage(s *servertest.Server) (stop func()) {
+	var stopped atomic.Bool
+	var passing sync.WaitGroup
+	passing.Go(func() {
+		for !stopped.Load() && s.TierReader().Stats().Failing == "" {
+			time.Sleep(time.Millisecond)
+		}
+		if !stopped.Load() {
+			s.Pass(time.Minute)
+		}
+	})
+	return func() {
+		stopped.Store(true)
+		passing.Wait()
+	}
+}
+
+func TestExportsAndQueriesWaitOutAShortFailure(t *testing.T) {
+	w := startTwins(t)
+	w.store.Fail()
+	const sql = "SELECT v FROM " + tieredTwin
+	if _, err := w.reader("").page("POST", "/broker/sql?timeout_ms=100", sql, ""); err == nil ||
+		!strings.Contains(err.Error(), "tier_unavailable") {
+		t.Errorf("a query whose time is up: %v", err)
+	}
+	reads := map[string]func(*twinReader) error{
+		"partition": twinStream(0, "/broker/consume/T/g/1?until=end", ""),
+		"topic":     twinStream(0, "/broker/consume/T/g?until=end", ""),
+		"pattern":   twinStream(0, "/broker/consume?pattern=T*&until=end", ""),
+		"query": func(r *twinReader) error {
+			_, err := r.page("POST", "/broker/sql", sql, "")
+			return err
+		},
+	}
+	var running sync.WaitGroup
+	var ended atomic.Int64
+	for name, read := range reads {
+		running.Go(func() {
+			defer ended.Add(1)
+			r, want := w.reader(tieredTwin), twinMessages
+			if name == "partition" {
+				want = twinShare
+			}
+			if err := read(r); err != nil || len(r.got) != want {
+				t.Errorf("%s: %d messages, %v", name, len(r.got), err)
+			}
+		})
+	}
+	testkit.Eventually(t, "all wait", func() bool {
+		return w.TierReader().Stats().Waiting+int(ended.Load()) == len(reads)
+	})
+	w.store.Heal()
+	running.Wait()
+}
+
 func TestReadersOfEvictedMessages(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault func(*servertest.FaultyStore)
@@ -403,7 +459,9 @@ func TestReadersOfEvictedMessages(t *testing.T) {
 			}
 			w := startTwins(t)
 			c.fault(w.store)
+			stop := prolongOutage(w.Server)
 			w.runReaders(w.Addr, c.code)
+			stop()
 			w.heal(w.Addr)
 			w.runReaders(w.Addr, "")
 		})
@@ -422,7 +480,10 @@ func TestReadersOfEvictedMessagesThroughAFollower(t *testing.T) {
 		return follower.Broker().Applied() >= w.Broker().Applied()
 	})
 	store.Fail()
+	stop, stopLeader := prolongOutage(follower), prolongOutage(w.Server) // a follower may forward
 	w.runReaders(follower.Addr, "tier_unavailable")
+	stop()
+	stopLeader()
 	w.heal(w.Addr)
 	w.heal(follower.Addr)
 	w.runReaders(follower.Addr, "")
@@ -615,9 +676,8 @@ func TestClientsOutlastTheStore(t *testing.T) {
 func TestManyEvictedPartitionsAreMergedByTime(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	const each, valueBytes = 120, 2000
-	const downloadsMost = 8 // Once for each page would be 60 times.
-	for _, partitions := range []int{40, 100} {
+	const valueBytes = 2000
+	for partitions, each := range map[int]int{40: 300, 100: 150} { // 120 messages make a row group
 		s := servertest.Start(t, servertest.Options{Args: append([]string{"--memory-limit=128MiB"}, tierArgs...)})
 		w := &twins{Server: s, t: t, startMs: s.Now().UnixMilli()}
 		w.do("POST", "/broker/topics", `{"name":"t","partitions":%d}`, partitions)
@@ -652,7 +712,12 @@ func TestManyEvictedPartitionsAreMergedByTime(t *testing.T) {
 				byPartition(r.got, partitions)
 				byPartition(inOrder, partitions)
 			}
+			downloadsMost := 1.4
+			if name == "pages" && partitions > 64 {
+				downloadsMost = 8 // Once for each page would be 60 times.
+			}
 			downloads := float64(s.TierReader().Stats().Bytes) / float64(stored)
+			t.Logf("%s of %d partitions: downloaded %.2f times", name, partitions, downloads)
 			if same := slices.Equal(r.got, inOrder); err != nil || !same || downloads > downloadsMost {
 				t.Errorf("%s of %d partitions: %v; the right messages: %v; downloaded %.1f times",
 					name, partitions, err, same, downloads)

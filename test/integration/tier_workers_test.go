@@ -162,6 +162,7 @@ func TestQueriesFailWithTheStore(t *testing.T) {
 		r.add(0, 0, 200)
 		r.evict(fault)
 		r.add(1, 0, 20)
+		defer prolongOutage(r.Server)()
 		for _, q := range twinReads {
 			got := r.post(q.target, strings.ReplaceAll(q.body, "TOPIC", "cold"))
 			if got.ErrorCode() != code && !strings.Contains(string(got.Body), `"truncated":true`) {

@@ -30,7 +30,7 @@ type run struct {
 }
 
 // enter notes that a read has come to an offset of a row group, and fetches ahead if it has come a long way.
-func (r *Reader) enter(g *group, offset uint64) {
+func (r *Reader) enter(g *group, offset uint64, peeks bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	g.wanted, g.run = true, nil
@@ -40,13 +40,14 @@ func (r *Reader) enter(g *group, offset uint64) {
 	if u != nil {
 		delete(r.runs, from)
 		u.bytes += u.groupBytes
-		if last := r.find(position{g.partition, offset - 1}); last != nil && last != g && last.in == &r.open {
+		last := r.find(position{g.partition, offset - 1})
+		if last != nil && last != g && last.in == &r.open && !peeks {
 			last.moveTo(&r.spent)
 		}
 	}
 	floor := r.engine.LocalFloor(g.stream)
 	if other := r.runs[to]; other != nil && (u == nil || other.bytes >= u.bytes) {
-		other.usedAt = time.Now()
+		other.usedAt = r.now()
 		return
 	}
 	if g.next >= floor {
@@ -59,7 +60,7 @@ func (r *Reader) enter(g *group, offset uint64) {
 		u.files++
 	}
 	u.at, u.file = to, g.file
-	u.usedAt = time.Now()
+	u.usedAt = r.now()
 	u.messageBytes = max(g.bytes/int(g.next-g.first), 1)
 	u.groupBytes = u.messageBytes * int(g.next-offset)
 	r.runs[to] = u
@@ -72,7 +73,7 @@ func (r *Reader) enter(g *group, offset uint64) {
 
 // share is what a run may have in the cache.
 func (r *Reader) share() int {
-	active, since := 0, time.Now().Add(-runActive)
+	active, since := 0, r.now().Add(-runActive)
 	for _, u := range r.runs {
 		if u.usedAt.After(since) {
 			active++
@@ -124,7 +125,7 @@ func (r *Reader) fetchAhead(u *run) {
 		places = r.placesAhead(next, places)
 		var f *file
 		if len(places) > 0 {
-			f, _ = r.awaitFile(r.lifetime, places[0]) // the read will meet the error itself
+			f, _ = r.awaitFile(places[0], false) // the read will meet the error itself
 		}
 		r.mu.Lock()
 		u.places = places
@@ -165,7 +166,7 @@ func (r *Reader) placesAhead(next frontier, known []place) []place {
 		if err != nil {
 			break
 		}
-		r.openFile(p)
+		r.openFile(p, false)
 		known = append(known, p)
 	}
 	return known

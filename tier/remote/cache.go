@@ -8,7 +8,6 @@ import (
 	"sort"
 	"time"
 
-	"ayder/broker/problem"
 	"ayder/internal/record"
 	"ayder/tier/parquetfile"
 )
@@ -20,7 +19,8 @@ const (
 	keptFromPrefetch = time.Second
 	keptFromRead     = 100 * time.Millisecond
 
-	// turnMax is how long the first in line waits before it takes the room of any row group that is not pinned.
+	// turnMax is how long the first in line waits before it takes the room of any row group that is not pinned. That is
+	// real time, whereas all other times here are the cache's.
 	turnMax  = time.Second
 	roomPoll = 20 * time.Millisecond
 
@@ -28,18 +28,16 @@ const (
 	runIdleMax  = 5 * time.Second
 	idleMax     = 30 * time.Second
 
-	// footersShare is the part of the cache for footers.
-	footersShare = 16
+	// sectionsShare is the part of the cache that is left for lists of sections, whose size only decoding shows.
+	sectionsShare = 16
 
 	overheadBytes = 512 // of a row group or a footer
 	sectionBytes  = 80  // of a record.Section
 )
 
-var errNoRoom = problem.TierUnavailable.With("the memory for evicted messages is taken by other readers; try again")
-
 // cache holds row groups and footers. A row group has its room before it is requested.
 type cache struct {
-	limit, used int                    // bytes of row groups
+	limit, used int                    // bytes of row groups; the limit is what footers leave
 	groups      map[partition][]*group // by offset; they do not overlap
 
 	// The row groups that are in memory, the least recently used first.
@@ -47,13 +45,12 @@ type cache struct {
 	open  list.List // are being read, or were asked for
 	ahead list.List // were fetched on a guess
 
-	lines       [2]chan struct{} // for reads and for Prefetch; the one whose token is in it is next to get room
+	turns       [2]chan struct{} // for reads and for Prefetch; the one whose token is in it is next to get room
 	roomWaiters int
 	freed       chan struct{} // closed when there may be more room; nil if nobody waits
 
 	files       map[string]*file // by path
 	footers     list.List        // of those that are in memory, the least recently used first
-	footerLimit int
 	footerBytes int
 
 	sweeper *time.Timer // nil while there is nothing to sweep
@@ -68,6 +65,7 @@ type group struct {
 	footer      uint64 // the serial of the one by which it is loaded
 	bytes       int
 
+	download *download        // while it is on its way
 	loaded   chan struct{}    // closed when sections or err is set
 	sections []record.Section // immutable
 	err      error
@@ -89,6 +87,9 @@ type file struct {
 	topic  uint32
 	serial uint64 // counts the requests for footers
 
+	download *download // while it is on its way
+	wanted   bool      // a read waits for it
+
 	loaded chan struct{} // closed when footer or err is set
 	footer *parquetfile.Footer
 	whole  []byte // if it is so small that the request for its footer has brought all of it
@@ -101,10 +102,9 @@ type file struct {
 func (f *file) bytes() int { return overheadBytes + f.footer.MemoryBytes() + cap(f.whole) }
 
 func (c *cache) init(bytes int) {
-	c.footerLimit = bytes / footersShare
-	c.limit = bytes - c.footerLimit
+	c.limit = bytes - bytes/sectionsShare
 	c.groups, c.files = map[partition][]*group{}, map[string]*file{}
-	c.lines = [2]chan struct{}{make(chan struct{}, 1), make(chan struct{}, 1)}
+	c.turns = [2]chan struct{}{make(chan struct{}, 1), make(chan struct{}, 1)}
 }
 
 // from returns a partition's row groups that end behind an offset.
@@ -183,7 +183,7 @@ func (r *Reader) unpin(g *group, spent bool) {
 
 func (r *Reader) release(g *group, to *list.List) {
 	g.pins--
-	g.usedAt = time.Now()
+	g.usedAt = r.now()
 	if g.dropped && g.pins == 0 {
 		r.charge(-g.bytes)
 	} else if !g.dropped && g.sections != nil {
@@ -209,7 +209,7 @@ func (r *Reader) evict(from *list.List, unused time.Duration, bytes int) (fits b
 		}
 		g := e.Value.(*group)
 		e = e.Next()
-		if unused > 0 && time.Since(g.usedAt) < unused {
+		if unused > 0 && r.now().Sub(g.usedAt) < unused {
 			return false
 		}
 		if g.pins == 0 {
@@ -238,23 +238,21 @@ func (r *Reader) room(m *miss, bytes int, waited time.Duration) bool {
 	return r.evict(&r.ahead, 0, bytes) || r.shrink(keptFromRead, bytes, r.limit/spareShare)
 }
 
-// awaitRoom calls try with mu locked, in its turn, until it reports that it needs no more room.
-func (r *Reader) awaitRoom(ctx context.Context, m *miss, try func(waited time.Duration) bool) error {
-	line := r.lines[0]
+// turnOf returns the line in which a miss waits for room. A read does not wait behind a thousand prefetches.
+func (c *cache) turnOf(m *miss) chan struct{} {
 	if m.prefetch {
-		line = r.lines[1]
+		return c.turns[1]
 	}
-	select {
-	case line <- struct{}{}:
-		defer func() { <-line }()
-	case <-ctx.Done():
-		return r.noRoom(m)
-	}
+	return c.turns[0]
+}
+
+// awaitRoom calls try with mu locked, until it reports that it needs no more room.
+func (r *Reader) awaitRoom(ctx context.Context, try func(waited time.Duration) bool) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for began := time.Now(); !try(time.Since(began)); {
 		if ctx.Err() != nil {
-			return r.noRoom(m)
+			return r.lapsed()
 		}
 		if r.freed == nil {
 			r.freed = make(chan struct{})
@@ -264,6 +262,7 @@ func (r *Reader) awaitRoom(ctx context.Context, m *miss, try func(waited time.Du
 		r.mu.Unlock()
 		select {
 		case <-freed:
+		case <-ctx.Done():
 		case <-time.After(roomPoll):
 		}
 		r.mu.Lock()
@@ -272,23 +271,34 @@ func (r *Reader) awaitRoom(ctx context.Context, m *miss, try func(waited time.Du
 	return nil
 }
 
-func (r *Reader) noRoom(m *miss) error {
+// lapsed is the error of a wait for room whose context has ended.
+func (r *Reader) lapsed() error {
 	if r.lifetime.Err() != nil {
 		return errStopping
 	}
-	m.lackedRoom = true
-	return errNoRoom
+	return errLapsed
 }
 
-// keepFile enters a file whose footer has come.
+// keepFile enters a file whose footer has come. Footers take up to half of the cache from the row groups, because each
+// partition of a file needs its footer, and downloading that takes ten times the bytes that it keeps.
 func (r *Reader) keepFile(f *file) {
-	f.element, f.usedAt = r.footers.PushBack(f), time.Now()
-	r.footerBytes += f.bytes()
-	r.memoryBytes.Add(int64(f.bytes()))
-	for r.footerBytes > r.footerLimit {
+	f.element, f.usedAt = r.footers.PushBack(f), r.now()
+	r.chargeFooter(f.bytes())
+	for r.footerBytes > 0 && (r.footerBytes > r.limit || !r.evictAny()) {
 		r.dropFile(r.footers.Front().Value.(*file))
 	}
 	r.sweepLater()
+}
+
+// evictAny drops the row groups that exceed the limit, as far as they are not pinned.
+func (r *Reader) evictAny() (fits bool) {
+	return r.evict(&r.spent, 0, 0) || r.evict(&r.ahead, 0, 0) || r.evict(&r.open, 0, 0)
+}
+
+func (r *Reader) chargeFooter(bytes int) {
+	r.footerBytes += bytes
+	r.limit -= bytes
+	r.memoryBytes.Add(int64(bytes))
 }
 
 func (r *Reader) dropFile(f *file) {
@@ -298,8 +308,7 @@ func (r *Reader) dropFile(f *file) {
 	if f.element != nil {
 		r.footers.Remove(f.element)
 		f.element = nil
-		r.footerBytes -= f.bytes()
-		r.memoryBytes.Add(-int64(f.bytes()))
+		r.chargeFooter(-f.bytes())
 	}
 }
 
@@ -311,7 +320,7 @@ func (r *Reader) sweepLater() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.sweeper = nil
-		r.sweep(time.Now())
+		r.sweep(r.now())
 		if r.lifetime.Err() == nil && len(r.groups)+len(r.files)+len(r.runs)+len(r.prefetches) > 0 {
 			r.sweepLater()
 		}
@@ -341,7 +350,7 @@ func (r *Reader) sweep(now time.Time) {
 	}
 	maps.DeleteFunc(r.runs, func(_ position, u *run) bool { return now.Sub(u.usedAt) >= runIdleMax })
 	maps.DeleteFunc(r.prefetches, func(_ position, p *prefetch) bool {
-		return p.err != nil && now.Sub(p.failedAt) >= failedFor
+		return p.err != nil && time.Since(p.failedAt) >= failedFor
 	})
 	for _, done := range r.crowded { // the failed ones may have been all that were in their way
 		go done()

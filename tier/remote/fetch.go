@@ -30,10 +30,10 @@ type miss struct {
 	position
 	end, sinceMs uint64 // of its read
 	prefetch     bool
-	lackedRoom   bool // is why it has failed
 }
 
-// fetch returns the pinned row group of a miss, or else an offset below which no message is for it.
+// fetch returns the pinned row group of a miss, or else an offset below which no message is for it. ctx ends
+// only its wait for room.
 func (r *Reader) fetch(ctx context.Context, m *miss) (g *group, skipTo uint64, err error) {
 	var hint uint64
 	r.mu.Lock()
@@ -61,7 +61,7 @@ func (r *Reader) fetch(ctx context.Context, m *miss) (g *group, skipTo uint64, e
 	}
 	if err != nil {
 		r.unpinFailed(g)
-		return nil, 0, r.explain(ctx, m, p, g, err)
+		return nil, 0, r.explain(m, p, g, err)
 	}
 	return g, skipTo, nil
 }
@@ -77,15 +77,15 @@ func isDamage(err error) bool {
 }
 
 // explain tells damage from a store that cannot be read. g is the row group that has failed, or nil.
-func (r *Reader) explain(ctx context.Context, m *miss, p place, g *group, err error) error {
+func (r *Reader) explain(m *miss, p place, g *group, err error) error {
 	first, next := p.first, p.next
 	switch {
-	case errors.Is(err, problem.TierUnavailable):
+	case errors.Is(err, problem.TierUnavailable) || err == errLapsed:
 		return err
 	case r.isDeleted(m.stream, m.offset): // the caller goes on behind it
 		return nil
 	case errors.Is(err, objstore.ErrNotFound):
-		if err := r.requireFolder(ctx, p.folder); err != nil {
+		if err := r.requireFolder(p.folder); err != nil {
 			return err
 		}
 		err = errors.New("it is missing")
@@ -98,19 +98,12 @@ func (r *Reader) explain(ctx context.Context, m *miss, p place, g *group, err er
 }
 
 // requireFolder tells a lost file from a store that is another one, or is not mounted.
-func (r *Reader) requireFolder(ctx context.Context, folder string) error {
-	var found bool
-	var listErr error
-	listed := make(chan struct{})
-	go func() { // a directory that hangs ignores a context
-		defer close(listed)
-		found, listErr = r.store.hasFolder(folder)
-	}()
-	switch err := await(ctx, listed); {
-	case err != nil:
+func (r *Reader) requireFolder(folder string) error {
+	switch found, err := r.store.hasFolder(folder); {
+	case errors.Is(err, problem.TierUnavailable):
 		return err
-	case listErr != nil:
-		return r.store.refuse(fmt.Errorf("cannot list %s: %w", folder, listErr))
+	case err != nil:
+		return r.store.refuse(fmt.Errorf("cannot list %s: %w", folder, err))
 	case !found:
 		return r.store.refuse(fmt.Errorf("this node's tier store has no files in %s; check --tier-to", folder))
 	}
@@ -120,7 +113,7 @@ func (r *Reader) requireFolder(ctx context.Context, folder string) error {
 // fetchFrom is fetch from one footer. A row group that it returns is pinned, also with an error. With
 // errLacking, skipTo is where the file goes on.
 func (r *Reader) fetchFrom(ctx context.Context, m *miss, p place) (g *group, skipTo uint64, _ error) {
-	f, err := r.awaitFile(ctx, p)
+	f, err := r.awaitFile(p, true)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -134,32 +127,52 @@ func (r *Reader) fetchFrom(ctx context.Context, m *miss, p place) (g *group, ski
 	if index := &f.footer.Groups[i]; index.NewestMs < m.sinceMs {
 		return nil, index.Next, nil
 	}
+	if g, err = r.joinOrLoad(ctx, m, f, p, i); err != nil {
+		return nil, 0, err
+	}
+	if err := await(r.lifetime, g.loaded); err != nil {
+		return g, 0, err
+	}
+	return g, 0, g.err
+}
+
+// joinOrLoad pins row group i of a file, which may still be on its way.
+func (r *Reader) joinOrLoad(ctx context.Context, m *miss, f *file, p place, i int) (g *group, err error) {
 	join := func() bool {
 		if g = r.find(m.position); g != nil {
 			g.pins++
 			g.wanted, g.entered = true, m.offset
+			r.store.want(g.download)
 		}
 		return g != nil
 	}
 	r.mu.Lock()
 	joined := join()
 	r.mu.Unlock()
-	if !joined {
-		err = r.awaitRoom(ctx, m, func(waited time.Duration) bool {
-			missing := func() bool { return r.find(m.position) == nil }
-			if missing() && r.room(m, roomFor(&f.footer.Groups[i]), waited) && missing() {
-				r.load(f, p, i, m.end, r.batchFor(m), nil)
-			}
-			return join()
-		})
-		if err != nil {
-			return nil, 0, err
+	if joined {
+		return g, nil
+	}
+	turn := r.turnOf(m)
+	select {
+	case turn <- struct{}{}:
+		defer func() { <-turn }()
+	case <-ctx.Done():
+		return nil, r.lapsed()
+	}
+	var queued *download
+	err = r.awaitRoom(ctx, func(waited time.Duration) bool {
+		missing := func() bool { return r.find(m.position) == nil }
+		if missing() && r.room(m, roomFor(&f.footer.Groups[i]), waited) && missing() {
+			r.load(f, p, i, m.end, r.batchFor(m), nil)
+			queued = r.find(m.position).download
 		}
+		return join()
+	})
+	// The next prefetch waits for the line here, where it takes no room, and is in the way of no read.
+	if m.prefetch && queued != nil && r.store.busy() {
+		<-queued.begun
 	}
-	if err := await(ctx, g.loaded); err != nil {
-		return g, 0, err
-	}
-	return g, 0, g.err
+	return g, err
 }
 
 // batchFor is how much a miss asks for. A seek needs little, and Prefetch is called for many partitions at once.
@@ -190,41 +203,48 @@ func (f *file) firstAfter(at position, end uint64) uint64 {
 // roomFor is what a row group takes before or after it is decoded. Only a decoder holds both.
 func roomFor(g *parquetfile.Group) int { return overheadBytes + max(g.PlainBytes, int(g.Size)) }
 
-func (r *Reader) awaitFile(ctx context.Context, p place) (*file, error) {
-	f := r.openFile(p)
-	if err := await(ctx, f.loaded); err != nil {
+func (r *Reader) awaitFile(p place, wanted bool) (*file, error) {
+	f := r.openFile(p, wanted)
+	if err := await(r.lifetime, f.loaded); err != nil {
 		return nil, err
 	}
 	return f, f.err
 }
 
 // openFile returns a file whose footer is in memory, or on its way.
-func (r *Reader) openFile(p place) *file {
+func (r *Reader) openFile(p place, wanted bool) *file {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f := r.files[p.path()]
 	switch {
 	case f == nil:
 		f = &file{path: p.path(), topic: p.stream.Topic, serial: r.opened.Add(1), loaded: make(chan struct{})}
-		r.files[f.path] = f
-		go r.loadFile(f)
+		r.files[f.path], f.wanted = f, wanted
+		go r.loadFile(f, r.askFor(f, -1, parquetfile.TailBytes))
 	case f.element != nil:
-		f.usedAt = time.Now()
+		f.usedAt = r.now()
 		r.footers.MoveToBack(f.element)
+	case wanted:
+		f.wanted = true
+		r.store.want(f.download)
 	}
 	return f
 }
 
-func (r *Reader) loadFile(f *file) {
+// askFor begins to download a part of a footer. It is called under mu.
+func (r *Reader) askFor(f *file, off, n int64) <-chan answer {
+	answered := make(chan answer, 1)
+	f.download = &download{path: f.path, off: off, n: n, done: func(a answer) { answered <- a }}
+	r.store.add(f.download, f.wanted)
+	return answered
+}
+
+func (r *Reader) loadFile(f *file, tail <-chan answer) {
 	defer close(f.loaded)
-	f.err = r.readFooter(f, parquetfile.TailBytes)
-	for range 2 { // twice, because the file may be rewritten in between
-		if short, ok := errors.AsType[*parquetfile.ShortTailError](f.err); ok {
-			f.err = r.readFooter(f, short.Need)
-		}
-	}
+	f.err = r.readFooter(f, <-tail)
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	f.download = nil
 	if f.err != nil {
 		r.dropFile(f)
 	} else {
@@ -232,13 +252,25 @@ func (r *Reader) loadFile(f *file) {
 	}
 }
 
-func (r *Reader) readFooter(f *file, tailBytes int64) error {
-	tail, size, err := r.store.get(f.path, -1, tailBytes)
-	if err != nil {
-		return err
+// readFooter gets the rest of a long footer. If the file is rewritten in between, that looks like damage.
+func (r *Reader) readFooter(f *file, tail answer) (err error) {
+	if tail.err != nil {
+		return tail.err
 	}
-	if f.footer, err = parquetfile.ReadFooter(f.path, tail, size); err == nil && int64(len(tail)) == size {
-		f.whole = tail
+	f.footer, err = parquetfile.ReadFooter(f.path, tail.data, tail.size)
+	if short, ok := errors.AsType[*parquetfile.ShortTailError](err); ok {
+		r.mu.Lock()
+		answered := r.askFor(f, tail.size-short.Need, short.Need-int64(len(tail.data)))
+		r.mu.Unlock()
+		rest := <-answered
+		if rest.err != nil {
+			return rest.err
+		} else if rest.size != tail.size {
+			return fmt.Errorf("%s: %w: its size changes", f.path, parquetfile.ErrDamaged)
+		}
+		f.footer, err = parquetfile.ReadFooter(f.path, slices.Concat(rest.data, tail.data), tail.size)
+	} else if err == nil && int64(len(tail.data)) == tail.size {
+		f.whole = tail.data
 	}
 	return err
 }
@@ -261,24 +293,32 @@ func (r *Reader) load(f *file, p place, i int, end uint64, bytes int, ahead *run
 		r.add(g)
 		batch, next = append(batch, g), g.next
 	}
-	go r.loadGroups(f, i, batch)
+	first, last := &f.footer.Groups[i], &f.footer.Groups[i+len(batch)-1]
+	start, stop := first.Start, last.Start+last.Size
+	if f.whole != nil {
+		r.decode(f, i, batch, f.whole[start:stop])
+		return next
+	}
+	d := &download{path: f.path, off: start, n: stop - start, done: func(a answer) {
+		if a.err == nil {
+			r.decode(f, i, batch, a.data)
+			return
+		}
+		for _, g := range batch {
+			g.err = a.err
+			r.endLoad(f, g, nil)
+		}
+	}}
+	for _, g := range batch {
+		g.download = d
+	}
+	r.store.add(d, ahead == nil)
 	return next
 }
 
-func (r *Reader) loadGroups(f *file, first int, batch []*group) {
-	index := f.footer.Groups[first : first+len(batch)]
-	start, end := index[0].Start, index[len(index)-1].Start+index[len(index)-1].Size
-	var data []byte
-	var err error
-	if f.whole != nil {
-		data = f.whole[start:end]
-	} else if data, _, err = r.store.get(f.path, start, end-start); err != nil {
-		for _, g := range batch {
-			g.err = err
-			r.endLoad(f, g, nil)
-		}
-		return
-	}
+// decode does not block.
+func (r *Reader) decode(f *file, first int, batch []*group, data []byte) {
+	index := f.footer.Groups[first:]
 	r.decoders.AddAnyway(func(*eval.Worker) {
 		var pace broker.Pacer
 		how := parquetfile.Decoding{SectionBytes: sectionBytesMax, Step: pace.Step}
@@ -296,6 +336,7 @@ func (r *Reader) endLoad(f *file, g *group, sections []record.Section) {
 	defer close(g.loaded)
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	g.download = nil
 	if g.err != nil {
 		r.drop(g)
 		r.dropFile(f) // it may be outdated

@@ -18,6 +18,7 @@ import (
 	"ayder/broker"
 	"ayder/engine"
 	"ayder/internal/budget"
+	"ayder/internal/clock"
 	"ayder/internal/record"
 	"ayder/test/testkit"
 	"ayder/tier/parquetfile"
@@ -40,6 +41,12 @@ type bucket struct {
 	objects map[string][]byte
 	frozen  bool
 	err     error
+
+	rate   int // bytes a second, which all downloads share evenly; 0: no limit
+	freeAt time.Time
+
+	ranges int                                   // requests for them
+	stall  func(request, sent int) time.Duration // before each part of an answer; may be nil
 }
 
 func (b *bucket) change(f func()) {
@@ -69,15 +76,55 @@ func (b *bucket) GetRange(ctx context.Context, name string, off, n int64) ([]byt
 		return nil, 0, err
 	}
 	b.mu.Lock()
-	defer b.mu.Unlock()
 	data, found := b.objects[name]
+	b.ranges++
+	request := b.ranges
+	b.mu.Unlock()
 	size := int64(len(data))
 	if !found {
 		return nil, 0, objstore.ErrNotFound
 	} else if off < 0 {
 		off = max(size-n, 0)
 	}
-	return bytes.Clone(data[min(off, size):min(off+n, size)]), size, nil
+	data = bytes.Clone(data[min(off, size):min(off+n, size)])
+	if err := b.send(ctx, request, len(data)); err != nil {
+		return nil, 0, err
+	}
+	return data, size, nil
+}
+
+func (b *bucket) send(ctx context.Context, request, size int) error {
+	for sent := 0; sent < size && (b.rate > 0 || b.stall != nil); {
+		part, due := min(size-sent, 32<<10), time.Now()
+		b.change(func() {
+			if b.stall != nil {
+				due = due.Add(b.stall(request, sent))
+			}
+			if b.rate > 0 {
+				if b.freeAt.After(due) {
+					due = b.freeAt
+				}
+				due = due.Add(time.Duration(part) * time.Second / time.Duration(b.rate))
+				b.freeAt = due
+			}
+		})
+		select {
+		case <-time.After(time.Until(due)):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		objstore.ReportProgress(ctx, part)
+		sent += part
+	}
+	return nil
+}
+
+// bytes is the size of all files.
+func (b *bucket) bytes() (sum int) {
+	for _, data := range b.objects {
+		sum += len(data)
+	}
+	return sum
 }
 
 func (b *bucket) Walk(ctx context.Context, folder string, visit func(objstore.Object) error) error {
@@ -263,13 +310,14 @@ type node struct {
 	h         *history
 	t         *testing.T
 	peakBytes atomic.Int64
+	broker.RemoteManner
 }
 
 func (h *history) on(memory budget.Budget, test func(*testing.T, *node)) {
 	synctest.Test(h.t, func(t *testing.T) {
 		r := New(Options{
 			Store: h.bucket, Engine: h, NewReader: func() broker.Reader { return entryLog{history: h} },
-			Memory: memory, Logger: slog.New(slog.DiscardHandler),
+			Memory: memory, Logger: slog.New(slog.DiscardHandler), Clock: clock.System{},
 		})
 		defer r.Close()
 		test(t, &node{Reader: r, h: h, t: t})
@@ -280,6 +328,7 @@ func (h *history) on(memory budget.Budget, test func(*testing.T, *node)) {
 func (n *node) page(partition int, offset, end uint64, limit int, sinceMs uint64) (offsets []uint64, _ error) {
 	q := broker.RemoteRead{
 		Stream: stream(partition), Offset: offset, End: end, SinceMs: sinceMs, Aside: func(wait func()) { wait() },
+		RemoteManner: n.RemoteManner,
 	}
 	err := n.Read(q, func(sec record.Section) bool {
 		if held := n.MemoryBytes(); held > n.peakBytes.Load() {

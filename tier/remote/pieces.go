@@ -29,7 +29,7 @@ func (r *Reader) shrink(unused time.Duration, bytes, spare int) (fits bool) {
 		return r.evict(&r.open, unused, bytes)
 	}
 	var large []*group
-	for e := r.open.Front(); e != nil && time.Since(e.Value.(*group).usedAt) >= unused; e = e.Next() {
+	for e, now := r.open.Front(), r.now(); e != nil && now.Sub(e.Value.(*group).usedAt) >= unused; e = e.Next() {
 		if g := e.Value.(*group); g.bytes > share && g.pins == 0 {
 			large = append(large, g)
 		}

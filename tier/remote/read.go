@@ -2,6 +2,7 @@ package remote
 
 import (
 	"context"
+	"errors"
 	"sort"
 	"time"
 
@@ -10,12 +11,18 @@ import (
 	"ayder/internal/record"
 )
 
-// failedFor is how long Prefetch repeats an error, so that its callers do not spin.
-const failedFor = time.Second
+const (
+	// failedFor is how long Prefetch repeats an error, so that its callers do not spin.
+	failedFor = time.Second
+
+	// askedFor is how long a prefetch waits for its turn. Then its callers ask again, if they are still there.
+	askedFor = 5 * time.Second
+)
 
 var (
-	errLate  = problem.TierUnavailable.With("the tier store has not delivered the messages in time; try again")
 	errWaits = problem.TierUnavailable.With("too many reads are waiting for the tier store; try again")
+
+	errLapsed = errors.New("the prefetch is no longer asked for")
 )
 
 // wanted returns the first run of offsets in [offset, end) that are neither deleted nor in a repair's gap.
@@ -42,14 +49,14 @@ func (r *Reader) Read(q broker.RemoteRead, visit func(record.Section) bool) erro
 		g := r.pinCached(at)
 		if g == nil {
 			var err error
-			g, offset, err = r.wait(&miss{position: at, end: end, sinceMs: q.SinceMs}, q.Aside)
+			g, offset, err = r.wait(&miss{position: at, end: end, sinceMs: q.SinceMs}, q)
 			if err != nil && !r.isDeleted(q.Stream, at.offset) {
 				return err
 			}
 		}
 		if g != nil {
 			offset = min(g.next, end)
-			more = r.visit(g, at.offset, offset, q.SinceMs, visit)
+			more = r.visit(g, at.offset, offset, &q, visit)
 		}
 	}
 	return nil
@@ -68,25 +75,34 @@ func (r *Reader) pinCached(at position) *group {
 }
 
 // wait is fetch for a reader.
-func (r *Reader) wait(m *miss, aside func(wait func())) (g *group, skipTo uint64, err error) {
+func (r *Reader) wait(m *miss, q broker.RemoteRead) (g *group, skipTo uint64, err error) {
 	r.misses.Add(1)
 	defer r.waiting.Add(-1)
 	if r.waiting.Add(1) > broker.RemoteWaitsMax {
 		return nil, m.offset, errWaits
 	}
-	aside(func() {
-		ctx, cancel := context.WithTimeoutCause(r.lifetime, waitMax, errLate)
-		defer cancel()
-		g, skipTo, err = r.fetch(ctx, m)
+	q.Aside(func() {
+		g, skipTo, err = r.fetch(r.lifetime, m)
+		for since := r.store.steady(); err == errDown && q.Patient != nil && q.Patient() && r.store.mayBeBack(since); {
+			r.store.pause()
+			g, skipTo, err = r.fetch(r.lifetime, m)
+		}
 	})
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if p := r.prefetches[m.position]; p != nil && g != nil { // its turn may come when the row group has gone again
+		p.lapse()
+	}
 	return g, max(skipTo, m.offset), err
 }
 
 // visit shows [offset, end) of a row group, and unpins it.
-func (r *Reader) visit(g *group, offset, end, sinceMs uint64, visit func(record.Section) bool) (more bool) {
-	r.enter(g, offset)
-	defer func() { r.unpin(g, more && end == g.next) }()
-	if g.newestMs < sinceMs {
+func (r *Reader) visit(
+	g *group, offset, end uint64, q *broker.RemoteRead, visit func(record.Section) bool,
+) (more bool) {
+	r.enter(g, offset, q.Peeks)
+	defer func() { r.unpin(g, more && end == g.next && !q.Peeks) }()
+	if g.newestMs < q.SinceMs {
 		return true
 	}
 	for _, sec := range g.sectionsFrom(offset) {
@@ -124,6 +140,7 @@ func (r *Reader) FetchedEnd(s record.Stream, offset, end uint64) uint64 {
 
 // prefetch is a fetch that no goroutine of the caller's waits for.
 type prefetch struct {
+	lapse    context.CancelFunc // ends its wait for a turn
 	done     []func()
 	err      error
 	failedAt time.Time
@@ -145,17 +162,18 @@ func (r *Reader) Prefetch(s record.Stream, offset uint64, done func()) (ready bo
 		return false, p.err
 	}
 	err = r.store.failing()
-	if r.lifetime.Err() != nil {
-		return false, errStopping
+	if err == errStopping {
+		return false, err
 	}
 	waiters := &r.crowded
 	switch {
 	case p != nil && p.err == nil:
 		waiters = &p.done
 	case p != nil || len(r.prefetches) < r.options.Memory.Share(prefetchesMax):
-		p = &prefetch{}
+		ctx, lapse := context.WithTimeout(r.lifetime, askedFor)
+		p = &prefetch{lapse: lapse}
 		r.prefetches[at], waiters = p, &p.done
-		go r.prefetch(p, &miss{position: at, end: end, prefetch: true}) // also while the store fails, to have it probed
+		go r.prefetch(ctx, p, &miss{position: at, end: end, prefetch: true}) // also while the store fails, to probe it
 	}
 	if err == nil && done != nil {
 		*waiters = append(*waiters, done)
@@ -163,15 +181,14 @@ func (r *Reader) Prefetch(s record.Stream, offset uint64, done func()) (ready bo
 	return false, err
 }
 
-func (r *Reader) prefetch(p *prefetch, m *miss) {
-	ctx, cancel := context.WithTimeoutCause(r.lifetime, waitMax, errLate)
-	defer cancel()
+func (r *Reader) prefetch(ctx context.Context, p *prefetch, m *miss) {
+	defer p.lapse()
 	g, _, err := r.fetch(ctx, m)
 	if g != nil {
 		r.unpin(g, false)
 	}
 	r.mu.Lock()
-	if err == nil || m.lackedRoom {
+	if err == nil || err == errLapsed {
 		delete(r.prefetches, m.position)
 	} else {
 		p.err, p.failedAt = err, time.Now()

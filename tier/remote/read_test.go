@@ -142,7 +142,11 @@ func TestAStoreThatCannotBeReadIsNoDamage(t *testing.T) {
 		harm(h.bucket)
 		h.on(small, func(t *testing.T, n *node) {
 			_, err := n.all(0)
-			if st := n.Stats(); err != errStore || st.Failing == "" || st.LastError == "" || len(st.Damaged) > 0 {
+			want := errStore
+			if name == "down" {
+				want = errDown
+			}
+			if st := n.Stats(); err != want || st.Failing == "" || st.LastError == "" || len(st.Damaged) > 0 {
 				t.Errorf("%s: %v, %+v", name, err, st)
 			}
 			h.encode(h.paths[0], part(0, 100))
@@ -154,6 +158,17 @@ func TestAStoreThatCannotBeReadIsNoDamage(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Nothing tells that from a store that is another one, where the advice for a lost file would destroy the topic.
+func TestATopicsOnlyFileIsNotTakenForLost(t *testing.T) {
+	h := newHistory(t, 1, 100, 1000).withFiles(1, 10)
+	delete(h.bucket.objects, h.paths[0])
+	h.on(small, func(t *testing.T, n *node) {
+		if _, err := n.all(0); err != errStore || !strings.Contains(n.Stats().Failing, "no files in t/x") {
+			t.Errorf("%v, %+v", err, n.Stats())
+		}
+	})
 }
 
 func TestAnyFlippedByteGivesAnErrorOrTheRightMessages(t *testing.T) {
@@ -253,7 +268,7 @@ func TestAFrozenStoreFailsReadsAtOnceUntilItIsBack(t *testing.T) {
 				t.Fatalf("after %v: %v", time.Since(began), err)
 			}
 		}
-		fails(100, waitMax)
+		fails(100, silenceMax)
 		before := n.Stats().Requests
 		for range 200 {
 			time.Sleep(100 * time.Millisecond)
@@ -265,7 +280,7 @@ func TestAFrozenStoreFailsReadsAtOnceUntilItIsBack(t *testing.T) {
 			t.Errorf("%v; %d requests before, and now %+v", err, before, st)
 		}
 		h.bucket.change(func() { h.bucket.frozen = false })
-		time.Sleep(waitMax + 2*probePause)
+		time.Sleep(silenceMax + 2*probePause)
 		n.mustRead(0, 300, span(0, 300))
 	})
 }

@@ -3,7 +3,8 @@
 // A read (read.go) looks for its row group in the cache (cache.go). On a miss it finds the file's entry in the manifest
 // (entries.go), and fetches the footer and then the row group (fetch.go). Readers share both. For one that keeps going,
 // later row groups are fetched ahead (ahead.go). If too many are being read, the cache keeps a piece of each
-// (pieces.go). While the store is failing, misses fail at once (store.go).
+// (pieces.go). Downloads take turns on the network line (line.go), and none fails while bytes arrive (request.go).
+// While the store is failing, misses fail at once (store.go), unless their read is patient.
 //
 // The cache knows a row group by folder, partition and offsets. These name the same messages for as long as an engine
 // lives: a new topic gets a new folder, and a restore or a replaced log makes a new engine, with a new Reader.
@@ -23,6 +24,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/budget"
+	"ayder/internal/clock"
 	"ayder/internal/record"
 )
 
@@ -30,9 +32,6 @@ const (
 	// The size of the cache, on a large machine and at least. The least holds a few of a large machine's row groups.
 	cacheBytesMax = 512 << 20
 	cacheBytesMin = 16 << 20
-
-	// waitMax is how long a read waits for one row group.
-	waitMax = 5 * time.Second
 
 	// prefetchesMax is how many offsets Prefetch works on at a time, on a large machine.
 	prefetchesMax = 8192
@@ -59,7 +58,8 @@ type Options struct {
 	Memory     budget.Budget
 	Loops      int // of the server; they stand for its cores
 	Logger     *slog.Logger
-	Background func() // lowers the priority of the calling thread; may be nil
+	Clock      clock.Clock // for the length of an outage
+	Background func()      // lowers the priority of the calling thread; may be nil
 }
 
 // Reader is a server's broker.Remote. It has no goroutine and no timer while its cache is empty.
@@ -107,9 +107,10 @@ func New(o Options) *Reader {
 	}
 	r.lifetime, r.end = context.WithCancelCause(context.Background())
 	r.entries = entries{engine: o.Engine, newReader: o.NewReader}
-	r.store = store{Store: o.Store, lifetime: r.lifetime, logger: o.Logger}
-	r.store.slots = make(chan struct{}, requestsMax)
-	r.cache.init(max(o.Memory.Share(cacheBytesMax), cacheBytesMin))
+	r.store = store{Store: o.Store, lifetime: r.lifetime, logger: o.Logger, clock: o.Clock}
+	cacheBytes := max(o.Memory.Share(cacheBytesMax), cacheBytesMin)
+	r.cache.init(cacheBytes)
+	r.store.line.init(cacheBytes)
 	n := min(broker.QueryWorkersFor(max(o.Loops, 1)), o.Memory.Share(2*decodersMax), decodersMax)
 	r.decoders = eval.NewPool(eval.PoolOptions{
 		Parallel: n, Started: n, Prepare: o.Background, NewReader: func() eval.Reader { return nil },
@@ -127,7 +128,7 @@ func (r *Reader) Close() {
 	r.entries.close()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.sweep(time.Now().Add(idleMax))
+	r.sweep(r.now().Add(idleMax))
 }
 
 // Stats is what a Reader has done since the server's start.
@@ -201,6 +202,9 @@ func (r *Reader) isDeleted(s record.Stream, offset uint64) bool {
 	needed, kept := r.engine.NeededFrom(s)
 	return !kept || offset < needed
 }
+
+// now is the time by which the cache tells what is in use. It may stand still: see line.now.
+func (r *Reader) now() time.Time { return r.store.now() }
 
 // await waits until done is closed.
 func await(ctx context.Context, done <-chan struct{}) error {

@@ -10,29 +10,26 @@ import (
 	"ayder/backup/objstore"
 	"ayder/broker"
 	"ayder/broker/problem"
+	"ayder/internal/clock"
 )
 
 const (
-	// requestsMax at a time let a replay of small row groups keep up, at some dozen milliseconds each.
-	requestsMax = 64
-
-	// A request may outlast the reads that wait for it by the time that its bytes take at this rate. On a slow line,
-	// the next attempt then finds them.
-	slowBytesPerSecond = 256 << 10
-
 	probePause = 250 * time.Millisecond
 
 	// probeFor is how long probing goes on after the last miss. Then nothing is known of the store.
 	probeFor = 10 * time.Second
 
+	// outageMax is for how long a patient read waits for a store that fails. It is less than idleMax, so that what was
+	// fetched for it is still there.
+	outageMax = 20 * time.Second
+
 	// refusalShownFor is how long Stats tells why a read has failed, unless another succeeds.
 	refusalShownFor = time.Minute
 )
 
+// These leave out the cause, which may name the store: only an admin may know that.
 var (
-	errNoAnswer = errors.New("no answer in time")
-
-	// errStore leaves out the cause, which may name the store: only an admin may know that.
+	errDown  = problem.TierUnavailable.With("the tier store is not available; ayder doctor gives the reason")
 	errStore = problem.TierUnavailable.With("the tier store cannot be read; ayder doctor gives the reason")
 )
 
@@ -41,25 +38,26 @@ type store struct {
 	objstore.Store
 	lifetime context.Context
 	logger   *slog.Logger
-	slots    chan struct{} // holds a token for each request under way
+	clock    clock.Clock
 
-	mu          sync.Mutex
-	counts      Stats
-	open        int       // requests
-	silentSince time.Time // the last answer, or the first of the open requests if that is later
-	failure     error     // why misses fail at once
-	refusal     error     // why the last miss has failed
-	refusedAt   time.Time
-	probing     bool
-	missedAt    time.Time
-	missedPath  string // a probe asks for the file that was wanted last, so one bad file does not stop all reads
+	mu         sync.Mutex
+	line       line
+	counts     Stats
+	heardAt    time.Time     // the last bytes or answer
+	failure    error         // why misses fail at once
+	failedAt   time.Duration // since when, by steady
+	refusal    error         // why the last miss has failed
+	refusedAt  time.Time
+	probing    bool
+	missedAt   time.Time
+	missedPath string // a probe asks for the file that was wanted last, so one bad file does not stop all reads
 }
 
 func (s *store) stats() Stats {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st := s.counts
-	if s.failingLocked() != nil {
+	if s.failure != nil {
 		st.Failing = s.failure.Error()
 	} else if s.refusal != nil && time.Since(s.refusedAt) < refusalShownFor {
 		st.Failing = s.refusal.Error()
@@ -75,6 +73,9 @@ func (s *store) refuse(cause error) error {
 		s.logger.Warn("evicted messages cannot be read from the tier store", "error", cause)
 	}
 	s.refusal, s.refusedAt = cause, time.Now()
+	if errors.Is(cause, objstore.ErrUnavailable) {
+		return errDown
+	}
 	return errStore
 }
 
@@ -96,18 +97,43 @@ func (s *store) failing() error {
 }
 
 func (s *store) failingLocked() error {
-	if s.open > 0 && time.Since(s.silentSince) >= waitMax {
-		s.fail(errNoAnswer)
-	}
-	if s.failure != nil {
-		return errStore
+	switch {
+	case s.lifetime.Err() != nil:
+		return errStopping
+	case s.failure != nil:
+		return errDown
 	}
 	return nil
 }
 
+func (s *store) steady() time.Duration {
+	_, steady := s.clock.Read()
+	return steady
+}
+
+// mayBeBack reports whether a read that first failed at some steady time should try again. That time counts as well as
+// the store's, because a store may answer probes and nothing else.
+func (s *store) mayBeBack(since time.Duration) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.failure != nil {
+		since = min(since, s.failedAt)
+	}
+	return s.steady()-since < outageMax
+}
+
 // busy reports that a guess would be in the way of a read.
 func (s *store) busy() bool {
-	return len(s.slots) == cap(s.slots) || s.failing() != nil || s.lifetime.Err() != nil
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.line.full() || s.failingLocked() != nil
+}
+
+// now is the cache's time: see line.now.
+func (s *store) now() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.line.now()
 }
 
 // admit is failing for a miss in a file.
@@ -124,6 +150,7 @@ func (s *store) admit(path string) error {
 func (s *store) fail(cause error) {
 	if s.failure == nil {
 		s.logger.Warn("evicted messages cannot be read until the tier store answers again", "error", cause)
+		s.failedAt = s.steady()
 	}
 	s.failure = cause
 	if !s.probing {
@@ -136,7 +163,7 @@ func (s *store) probe() {
 	for {
 		s.mu.Lock()
 		if time.Since(s.missedAt) >= probeFor || s.lifetime.Err() != nil {
-			s.failure, s.silentSince = nil, time.Now()
+			s.failure = nil
 		}
 		s.probing = s.failure != nil
 		path, probing := s.missedPath, s.probing
@@ -144,92 +171,103 @@ func (s *store) probe() {
 		if !probing {
 			return
 		}
-		_ = s.request(0, func(ctx context.Context) (int, error) { // it notes the outcome
-			data, _, err := objstore.GetTail(ctx, s.Store, path, 1)
-			return len(data), err
-		})
-		select {
-		case <-time.After(probePause):
-		case <-s.lifetime.Done():
-		}
+		s.request(0, s.getRange(path, -1, 1)) // it notes the outcome
+		s.pause()
 	}
 }
 
-// get returns n bytes of a file from off on, or its last if off is negative, and its size.
-func (s *store) get(path string, off, n int64) (data []byte, size int64, err error) {
-	err = s.inTurn(n, func(ctx context.Context) (_ int, err error) {
-		if off < 0 {
-			data, size, err = objstore.GetTail(ctx, s.Store, path, n)
-		} else {
-			data, size, err = s.Store.GetRange(ctx, path, off, n)
-		}
-		return len(data), err
-	})
-	return data, size, err
+func (s *store) pause() {
+	select {
+	case <-time.After(probePause):
+	case <-s.lifetime.Done():
+	}
 }
 
-var errEnough = errors.New("one object is enough")
+func (s *store) getRange(path string, off, n int64) func(context.Context) answer {
+	return func(ctx context.Context) (a answer) {
+		a.data, a.size, a.err = s.Store.GetRange(ctx, path, off, n)
+		return a
+	}
+}
+
+// add queues a download, as a guess unless it is wanted.
+func (s *store) add(d *download, wanted bool) {
+	d.begun = make(chan struct{})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if wanted {
+		s.line.push(d, &s.line.wanted)
+	} else {
+		s.line.push(d, &s.line.guessed)
+	}
+	s.dispatch()
+}
+
+// want has a download, which may be nil, go before all guesses.
+func (s *store) want(d *download) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if d != nil && d.in == &s.line.guessed {
+		s.line.remove(d)
+		s.line.push(d, &s.line.wanted)
+	}
+}
+
+// dispatch begins the downloads that the line has room for. While the store fails, they all fail.
+func (s *store) dispatch() {
+	l := &s.line
+	for d := l.first(); d != nil; d = l.first() {
+		if err := s.failingLocked(); err != nil {
+			batch, _ := l.take(d)
+			go deliver(batch, answer{err: err})
+			continue
+		}
+		if l.requests == requestsMax || l.owedBytes >= l.window() {
+			break
+		}
+		batch, bytes := l.take(d)
+		l.requests++
+		l.owedBytes += bytes
+		go s.get(batch, bytes)
+	}
+	l.checkBehind()
+}
+
+func (s *store) get(batch []*download, bytes int64) {
+	do := batch[0].instead
+	if do == nil {
+		do = s.getRange(batch[0].path, batch[0].off, bytes)
+	}
+	a := s.request(bytes, do)
+	s.mu.Lock()
+	s.line.requests--
+	s.dispatch()
+	s.mu.Unlock()
+	deliver(batch, a)
+}
+
+// deliver gives each download its part of an answer, which is short if the file is.
+func deliver(batch []*download, a answer) {
+	for _, d := range batch {
+		n := min(int(d.n), len(a.data))
+		d.done(answer{a.data[:n], a.size, a.err})
+		a.data = a.data[n:]
+	}
+}
+
+var errFound = errors.New("one object is enough")
 
 // hasFolder reports whether there is any object in a folder.
 func (s *store) hasFolder(folder string) (found bool, _ error) {
-	err := s.inTurn(0, func(ctx context.Context) (int, error) {
-		err := s.Store.Walk(ctx, folder, func(objstore.Object) error { return errEnough })
-		if found = errors.Is(err, errEnough); found {
-			return 0, nil
+	list := func(ctx context.Context) answer {
+		err := s.Store.Walk(ctx, folder, func(objstore.Object) error { return errFound })
+		if errors.Is(err, errFound) {
+			return answer{size: 1}
 		}
-		return 0, err
-	})
-	return found, err
-}
-
-// inTurn is request, unless the store fails by the time that there is a slot.
-func (s *store) inTurn(bytes int64, do func(context.Context) (int, error)) error {
-	select {
-	case s.slots <- struct{}{}:
-		defer func() { <-s.slots }()
-	case <-s.lifetime.Done():
-		return errStopping
+		return answer{err: err}
 	}
-	if err := s.failing(); err != nil {
-		return err
-	}
-	return s.request(bytes, do)
-}
-
-func (s *store) request(bytes int64, do func(context.Context) (int, error)) error {
-	s.mu.Lock()
-	s.counts.Requests++
-	s.open++
-	if s.open == 1 {
-		s.silentSince = time.Now()
-	}
-	s.mu.Unlock()
-
-	ctx, cancel := context.WithTimeout(s.lifetime, waitMax+time.Duration(bytes/slowBytesPerSecond)*time.Second)
-	defer cancel()
-	n, err := do(ctx)
-
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.open--
-	s.counts.Bytes += uint64(n)
-	switch {
-	case err != nil && s.lifetime.Err() != nil:
-		return errStopping
-	case err != nil && ctx.Err() != nil:
-		err = errNoAnswer
-	}
-	if err != nil {
-		s.counts.Failures++
-		s.counts.LastError = err.Error()
-	}
-	if errors.Is(err, errNoAnswer) || errors.Is(err, objstore.ErrUnavailable) {
-		s.fail(err)
-		return err
-	}
-	if s.failure != nil { // Any other error comes quickly, and may be about one file.
-		s.logger.Info("the tier store answers again")
-	}
-	s.failure, s.silentSince = nil, time.Now()
-	return err
+	answered := make(chan answer, 1)
+	s.add(&download{off: -1, instead: list, done: func(a answer) { answered <- a }}, true)
+	a := <-answered
+	return a.size > 0, a.err
 }

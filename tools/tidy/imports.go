@@ -116,6 +116,7 @@ var arrows = map[string][]string{
 	// Reads evicted messages from those files.
 	"tier/remote": {
 		"tier/parquetfile", "backup/objstore", "broker/...", "engine", "internal/budget", "internal/record",
+		"internal/clock",
 	},
 	// The files of a tiered topic; knows no store.
 	"tier/parquetfile": {"internal/record"},
