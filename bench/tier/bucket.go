@@ -20,6 +20,7 @@ type bucket struct {
 	latency     atomic.Int64 // of each request, as a time.Duration
 	frozen      sync.RWMutex // while it is locked, requests wait
 	reads, sent atomic.Int64 // requests for objects, and their bytes
+	line        line
 
 	mu      sync.Mutex
 	objects map[string][]byte
@@ -39,7 +40,7 @@ func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	b.frozen.RUnlock()
 	time.Sleep(latency)
 	if data := b.answer(w, r, key, body); data != nil {
-		http.ServeContent(countingWriter{w, &b.sent}, r, key, time.Time{}, bytes.NewReader(data))
+		http.ServeContent(countingWriter{w, b}, r, key, time.Time{}, bytes.NewReader(data))
 	}
 }
 
@@ -72,12 +73,52 @@ func (b *bucket) answer(w http.ResponseWriter, r *http.Request, key string, body
 	return nil
 }
 
+// files counts the Parquet files.
+func (b *bucket) files() (files, bytes int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for key, data := range b.objects {
+		if strings.HasSuffix(key, ".parquet") {
+			files, bytes = files+1, bytes+len(data)
+		}
+	}
+	return files, bytes
+}
+
+// line is shared evenly by all downloads.
+type line struct {
+	mu     sync.Mutex
+	mbit   float64 // a second; 0: no limit
+	freeAt time.Time
+}
+
+func (l *line) limit(mbit float64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mbit = mbit
+}
+
+func (l *line) carry(bytes int) {
+	const oversleep = 20 * time.Millisecond // is made up for
+	l.mu.Lock()
+	if l.mbit > 0 {
+		if earliest := time.Now().Add(-oversleep); l.freeAt.Before(earliest) {
+			l.freeAt = earliest
+		}
+		l.freeAt = l.freeAt.Add(time.Duration(float64(bytes) * 8e3 / l.mbit))
+	}
+	due := l.freeAt
+	l.mu.Unlock()
+	time.Sleep(time.Until(due))
+}
+
 type countingWriter struct {
 	http.ResponseWriter
-	bytes *atomic.Int64
+	*bucket
 }
 
 func (w countingWriter) Write(p []byte) (int, error) {
-	w.bytes.Add(int64(len(p)))
+	w.line.carry(len(p))
+	w.sent.Add(int64(len(p)))
 	return w.ResponseWriter.Write(p)
 }

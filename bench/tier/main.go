@@ -13,6 +13,10 @@
 // request. After a first page and one replay, a single server has the load in three kinds of turns: beside four replays
 // from its disk, beside four from the store, and with the store frozen. Together, the four histories must be larger
 // than the server's cache; the row of what comes from the store shows whether they are.
+//
+// With -partitions it replays one evicted topic of so many partitions in three ways, each on a server that has just
+// started: as an export, as a group, and as a SQL query. With -line, all downloads share a line of that rate. The
+// values are random text, which compresses to three quarters.
 package main
 
 import (
@@ -48,6 +52,9 @@ type config struct {
 	latency             time.Duration
 	historyMB, replayMB float64
 
+	partitions, files int
+	lineMbit          float64
+
 	out   io.Writer
 	facts result.Facts
 }
@@ -73,9 +80,12 @@ func run(args []string, out io.Writer) (err error) {
 	f.IntVar(&c.batch, "batch", 20, "events in a request")
 	f.IntVar(&c.memoryMiB, "memory", 0, "MiB that a control group allows each server; it takes root")
 	f.BoolVar(&c.reads, "reads", false, "measure reads of evicted messages, and not uploads")
-	f.DurationVar(&c.latency, "latency", 50*time.Millisecond, "with -reads, of each request to the store")
-	f.Float64Var(&c.historyMB, "history", 160, "with -reads, MB of values in the topic of each replay")
+	f.DurationVar(&c.latency, "latency", 50*time.Millisecond, "with -reads or -partitions, of each request")
+	f.Float64Var(&c.historyMB, "history", 160, "with -reads or -partitions, MB of values in a replayed topic")
 	f.Float64Var(&c.replayMB, "replay-rate", 0, "with -reads, MB per second of each replay in a turn; 0: no limit")
+	f.IntVar(&c.partitions, "partitions", 0, "measure what replays of a topic of so many partitions download")
+	f.Float64Var(&c.lineMbit, "line", 0, "with -partitions, Mbit/s from the store; 0: no limit")
+	f.IntVar(&c.files, "files", 1, "with -partitions, in how many uploads of all partitions the history is evicted")
 	flags := f.String("args", "", "flags for the servers")
 	file := f.String("json", "", "`file` for the figures")
 	if err := f.Parse(args); err != nil {
@@ -85,8 +95,9 @@ func run(args []string, out io.Writer) (err error) {
 	if f.NArg() > 0 || c.rounds < 1 || c.turn <= 0 || c.rateMB <= 0 || c.batch < 1 || c.batch > batchMax {
 		return fmt.Errorf("it takes only flags; rounds, turn and rate are positive, and batch is 1 to %d", batchMax)
 	}
-	if c.reads && (c.store != "directory" || c.profiles != "" || c.historyMB <= 0) {
-		return errors.New("-reads has a store of its own, takes no profiles, and needs a positive history")
+	readsBack := c.reads || c.partitions > 0
+	if readsBack && (c.store != "directory" || c.profiles != "" || c.historyMB <= 0 || c.files < 1) {
+		return errors.New("-reads and -partitions have their own store, take no profiles, and need a history and files")
 	}
 	if c.dir, err = os.MkdirTemp(c.dir, "tier"); err != nil {
 		return err
@@ -100,6 +111,8 @@ func run(args []string, out io.Writer) (err error) {
 	compare := c.compare
 	if c.reads {
 		compare = c.compareReads
+	} else if c.partitions > 0 {
+		compare = c.compareDownloads
 	}
 	if err := compare(); err != nil {
 		return err

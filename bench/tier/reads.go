@@ -98,7 +98,7 @@ func (r *reads) fill() error {
 		r.remote, r.local = append(r.remote, remote), append(r.local, local)
 	}
 	for _, remote := range r.remote {
-		if err := r.awaitEviction(remote); err != nil {
+		if err := r.server.awaitEviction(remote.topic); err != nil {
 			return err
 		}
 	}
@@ -115,22 +115,6 @@ func (r *reads) fillTopic(name string, l *load) (*replay, error) {
 		p.end += uint64(l.batch)
 	}
 	return p, err
-}
-
-func (r *reads) awaitEviction(p *replay) error {
-	var answer testkit.Response
-	if !testkit.Within(testkit.HangGuard, func() bool {
-		var st struct {
-			Partitions []struct {
-				LocalOffset uint64 `json:"local_offset"`
-			}
-		}
-		answer, _ = r.server.ask("GET", "/broker/topics/"+p.topic+"/tier", "")
-		return answer.JSON(&st) == nil && len(st.Partitions) == 1 && st.Partitions[0].LocalOffset == p.end
-	}) {
-		return fmt.Errorf("%s is not evicted: %s", p.topic, &answer)
-	}
-	return nil
 }
 
 // measureCold reads topics of which the server has nothing in its cache.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -134,6 +135,24 @@ func (s *server) uploadAll() (st status, err error) {
 		return err != nil || st.LagMessages == 0
 	})
 	return st, errors.Join(err, ended)
+}
+
+// awaitEviction returns when a topic has nothing on the disk.
+func (s *server) awaitEviction(topic string) error {
+	type partition struct {
+		Local uint64 `json:"local_offset"`
+		Next  uint64 `json:"next_offset"`
+	}
+	var answer testkit.Response
+	if !testkit.Within(testkit.HangGuard, func() bool {
+		var st struct{ Partitions []partition }
+		answer, _ = s.ask("GET", "/broker/topics/"+topic+"/tier", "")
+		return answer.JSON(&st) == nil && len(st.Partitions) > 0 &&
+			!slices.ContainsFunc(st.Partitions, func(p partition) bool { return p.Local < p.Next })
+	}) {
+		return fmt.Errorf("%s is not evicted: %s", topic, &answer)
+	}
+	return nil
 }
 
 // saveProfile replaces the server's earlier profile of that kind.

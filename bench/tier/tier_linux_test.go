@@ -52,3 +52,15 @@ func TestEveryFigureOfReadsIsMeasured(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryFigureOfDownloadsIsMeasured(t *testing.T) {
+	facts, printed := measure(t, "-partitions=4", "-files=2", "-history=2", "-line=100", "-latency=1ms")
+	for _, replay := range wholeReplays {
+		for _, figure := range shownWithPartitions {
+			values := facts[fact(figure, replay.name)]
+			if len(values) != 1 || (values[0] <= 0) != (figure == refusals) {
+				t.Errorf("%s of the %s: %v\n%s", figure, replay.name, values, printed)
+			}
+		}
+	}
+}
