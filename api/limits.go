@@ -123,7 +123,7 @@ const (
 	streamStallMin   = heartbeatEvery       // a client that takes nothing is given this long at least
 	streamMsMax      = 1 << 40              // how long a stream of a feed may be asked to last: 35 years
 	streamPartsMax   = 64                   // partitions merged into one chunk, each of which costs a read
-	evictedPartsMax  = 32                   // where they take turns anyway; the smallest cache holds a row group of each
+	evictedPartsMax  = 32                   // where they take turns anyway; any cache holds a row group of each
 	tailsKept        = 8                    // buffers of shared chunks that a loop keeps for reuse
 
 	compressedPartBytes = 128 << 10 // of a stream, compressed at once

@@ -331,3 +331,19 @@ func TestAReadDoesNotWaitForRoomBehindPrefetches(t *testing.T) {
 		}
 	})
 }
+
+func TestAPrefetchThatAReadOvertakesDownloadsNothing(t *testing.T) {
+	threeFiles(t).on(small, func(t *testing.T, n *node) {
+		crowded(n)()
+		before := n.Stats().Requests
+		for _, offset := range []uint64{50, 10} {
+			_, _ = n.Prefetch(stream(0), offset, nil)
+			synctest.Wait()
+		}
+		n.mustRead(10, 20, span(10, 20))
+		time.Sleep(askedFor)
+		if n.Stats().Requests != before+2 {
+			t.Errorf("%d requests before, and now %+v", before, n.Stats())
+		}
+	})
+}
