@@ -22,7 +22,9 @@ type run struct {
 	file         uint64   // the number of that one's
 	bytes, files int      // that it has read before it
 	groupBytes   int      // of its row group, from where it has entered
+	leftBytes    int      // of those, from where it is
 	messageBytes int      // on average, there
+	guessedTo    uint64   // the offset behind the last row group that was fetched for it
 	usedAt       time.Time
 
 	fetching bool    // a goroutine fetches ahead, and owns places
@@ -47,7 +49,10 @@ func (r *Reader) enter(g *group, offset uint64, peeks bool) {
 	}
 	floor := r.engine.LocalFloor(g.stream)
 	if other := r.runs[to]; other != nil && (u == nil || other.bytes >= u.bytes) {
-		other.usedAt = r.now()
+		other.usedAt, other.leftBytes = r.now(), other.messageBytes*int(g.next-offset)
+		if other.guessedTo <= g.next && r.find(to) == nil { // its share may have room for the next row group by now
+			r.goAhead(other)
+		}
 		return
 	}
 	if g.next >= floor {
@@ -63,8 +68,13 @@ func (r *Reader) enter(g *group, offset uint64, peeks bool) {
 	u.usedAt = r.now()
 	u.messageBytes = max(g.bytes/int(g.next-g.first), 1)
 	u.groupBytes = u.messageBytes * int(g.next-offset)
+	u.leftBytes = u.groupBytes
 	r.runs[to] = u
 	r.sweepLater()
+	r.goAhead(u)
+}
+
+func (r *Reader) goAhead(u *run) {
 	if !u.fetching && (u.bytes >= runBytesMin || u.files >= runFilesMin) {
 		u.fetching = true
 		go r.fetchAhead(u)
@@ -94,7 +104,7 @@ type frontier struct {
 // frontierOf returns false if enough is fetched. What is missing below lowest has failed, and
 // is left alone.
 func (r *Reader) frontierOf(u *run, lowest uint64) (next frontier, found bool) {
-	window := min(aheadFactor*max(u.bytes, u.groupBytes), aheadBytesMax, r.share()-u.groupBytes)
+	window := min(aheadFactor*max(u.bytes, u.groupBytes), aheadBytesMax, r.share()-u.leftBytes)
 	next = frontier{position: u.at, window: window, bytes: window, run: *u}
 	next.files = min(aheadFactor*u.files, aheadFilesMax)
 	file := u.file
@@ -143,6 +153,7 @@ func (r *Reader) fetchAhead(u *run) {
 			return
 		}
 		lowest = r.load(f, places[0], i, places[0].next, min(batchBytes, next.bytes), u)
+		u.guessedTo = lowest
 	}
 }
 

@@ -347,3 +347,18 @@ func TestAPrefetchThatAReadOvertakesDownloadsNothing(t *testing.T) {
 		}
 	})
 }
+
+// That is the share of each of 32 partitions in the smallest cache.
+func TestARunWithRoomForLessThanTwoRowGroupsIsFetchedAheadFor(t *testing.T) {
+	const files, each = 10, 100
+	newHistory(t, 1, 1000, 1<<20).withFiles(files, each).on(small, func(t *testing.T, n *node) {
+		n.limit = 2 * 180_000
+		for offset := uint64(0); offset < files*each; offset += 10 {
+			n.mustRead(offset, offset+10, span(offset, offset+10))
+			time.Sleep(latency)
+		}
+		if st := n.Stats(); st.Misses > runFilesMin || st.Requests != 2*files {
+			t.Errorf("%+v", st)
+		}
+	})
+}
