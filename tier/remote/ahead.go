@@ -22,7 +22,9 @@ type run struct {
 	file         uint64   // the number of that one's
 	bytes, files int      // that it has read before it
 	groupBytes   int      // of its row group, from where it has entered
+	leftBytes    int      // of those, from where it is
 	messageBytes int      // on average, there
+	guessedTo    uint64   // the offset behind the last row group that was fetched for it
 	usedAt       time.Time
 
 	fetching bool    // a goroutine fetches ahead, and owns places
@@ -30,7 +32,7 @@ type run struct {
 }
 
 // enter notes that a read has come to an offset of a row group, and fetches ahead if it has come a long way.
-func (r *Reader) enter(g *group, offset uint64) {
+func (r *Reader) enter(g *group, offset uint64, peeks bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	g.wanted, g.run = true, nil
@@ -40,13 +42,17 @@ func (r *Reader) enter(g *group, offset uint64) {
 	if u != nil {
 		delete(r.runs, from)
 		u.bytes += u.groupBytes
-		if last := r.find(position{g.partition, offset - 1}); last != nil && last != g && last.in == &r.open {
+		last := r.find(position{g.partition, offset - 1})
+		if last != nil && last != g && last.in == &r.open && !peeks {
 			last.moveTo(&r.spent)
 		}
 	}
 	floor := r.engine.LocalFloor(g.stream)
 	if other := r.runs[to]; other != nil && (u == nil || other.bytes >= u.bytes) {
-		other.usedAt = time.Now()
+		other.usedAt, other.leftBytes = r.now(), other.messageBytes*int(g.next-offset)
+		if other.guessedTo <= g.next && r.find(to) == nil { // its share may have room for the next row group by now
+			r.goAhead(other)
+		}
 		return
 	}
 	if g.next >= floor {
@@ -59,11 +65,16 @@ func (r *Reader) enter(g *group, offset uint64) {
 		u.files++
 	}
 	u.at, u.file = to, g.file
-	u.usedAt = time.Now()
+	u.usedAt = r.now()
 	u.messageBytes = max(g.bytes/int(g.next-g.first), 1)
 	u.groupBytes = u.messageBytes * int(g.next-offset)
+	u.leftBytes = u.groupBytes
 	r.runs[to] = u
 	r.sweepLater()
+	r.goAhead(u)
+}
+
+func (r *Reader) goAhead(u *run) {
 	if !u.fetching && (u.bytes >= runBytesMin || u.files >= runFilesMin) {
 		u.fetching = true
 		go r.fetchAhead(u)
@@ -72,7 +83,7 @@ func (r *Reader) enter(g *group, offset uint64) {
 
 // share is what a run may have in the cache.
 func (r *Reader) share() int {
-	active, since := 0, time.Now().Add(-runActive)
+	active, since := 0, r.now().Add(-runActive)
 	for _, u := range r.runs {
 		if u.usedAt.After(since) {
 			active++
@@ -93,7 +104,7 @@ type frontier struct {
 // frontierOf returns false if enough is fetched. What is missing below lowest has failed, and
 // is left alone.
 func (r *Reader) frontierOf(u *run, lowest uint64) (next frontier, found bool) {
-	window := min(aheadFactor*max(u.bytes, u.groupBytes), aheadBytesMax, r.share()-u.groupBytes)
+	window := min(aheadFactor*max(u.bytes, u.groupBytes), aheadBytesMax, r.share()-u.leftBytes)
 	next = frontier{position: u.at, window: window, bytes: window, run: *u}
 	next.files = min(aheadFactor*u.files, aheadFilesMax)
 	file := u.file
@@ -124,7 +135,7 @@ func (r *Reader) fetchAhead(u *run) {
 		places = r.placesAhead(next, places)
 		var f *file
 		if len(places) > 0 {
-			f, _ = r.awaitFile(r.lifetime, places[0]) // the read will meet the error itself
+			f, _ = r.awaitFile(places[0], false) // the read will meet the error itself
 		}
 		r.mu.Lock()
 		u.places = places
@@ -142,6 +153,7 @@ func (r *Reader) fetchAhead(u *run) {
 			return
 		}
 		lowest = r.load(f, places[0], i, places[0].next, min(batchBytes, next.bytes), u)
+		u.guessedTo = lowest
 	}
 }
 
@@ -165,7 +177,7 @@ func (r *Reader) placesAhead(next frontier, known []place) []place {
 		if err != nil {
 			break
 		}
-		r.openFile(p)
+		r.openFile(p, false)
 		known = append(known, p)
 	}
 	return known
