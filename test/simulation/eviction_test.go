@@ -219,7 +219,7 @@ func (t *tiering) overtakeRead() (err error) {
 	const waits = 4 * time.Second // less than a read does
 	s, l := t.main, t.ledgers[overtakenTopic]
 	keepLocal := func(d time.Duration) {
-		rule := fmt.Sprintf(`{"upload_ms":500,"local_ms":%d}`, d.Milliseconds())
+		rule := fmt.Sprintf(`{"upload_ms":500,"local_ms":%d,"local_bytes":0}`, d.Milliseconds()) // not the pattern's
 		s.do("PUT", "/broker/topics/"+overtakenTopic+"/tier", rule)
 	}
 	write := func(size int, ahead time.Duration) (a *attempt) {

@@ -135,9 +135,9 @@ var themes = []theme{
 		name: "eviction's drill", nodes: []int{1, 3},
 		work: "retention windows outer-join backup compressed",
 		faults: "rude-bucket frozen-bucket no-bucket kill transfer full-disk client-freeze absence damage move " +
-			"restore restore-copy cut-claim staging take-over",
+			"restore restore-copy cut-claim take-over",
 		drill: "late-reader late-reader rude-bucket harmed-bucket lying-bucket cut-eviction cut-eviction " +
-			"overtaken-read wrong-bucket erase-tiers wipe",
+			"overtaken-read wrong-bucket staging erase-tiers wipe",
 	},
 }
 
