@@ -86,12 +86,8 @@ func (r *Request) addDamagedReads(l *health.List, topics []tier.Status) {
 		}
 	}
 	for _, d := range r.tierReads().Damaged {
-		e := r.Server.Broker.Engine()
-		t := e.TopicByID(d.Topic)
+		t := r.Server.Broker.Engine().TopicByID(d.Topic)
 		if t == nil || !r.CanAccess(t.Name()) || reported[t.Name()] {
-			continue
-		}
-		if e.SkipGaps(t.Partition(d.Partition).Stream(), d.Next-1) >= d.Next { // it has been given up
 			continue
 		}
 		reported[t.Name()] = true

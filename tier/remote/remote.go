@@ -146,7 +146,7 @@ type Stats struct {
 }
 
 // DamagedFile is one that a read has found missing or damaged. It is forgotten when a read of it succeeds, or when its
-// messages are deleted.
+// messages are deleted or given up.
 type DamagedFile struct {
 	Topic        uint32
 	Folder, Name string
@@ -164,7 +164,8 @@ func (r *Reader) Stats() Stats {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.damaged = slices.DeleteFunc(r.damaged, func(d DamagedFile) bool {
-		return r.isDeleted(record.Stream{Topic: d.Topic, Partition: d.Partition}, d.Next-1)
+		s := record.Stream{Topic: d.Topic, Partition: d.Partition}
+		return r.isDeleted(s, d.Next-1) || r.engine.SkipGaps(s, d.Next-1) >= d.Next
 	})
 	st.Damaged = slices.Clone(r.damaged)
 	return st
