@@ -163,6 +163,14 @@ func (o owner) continues(c *claim) bool {
 		(o.Heir && c.TakenOver <= o.Number)
 }
 
+// hasStrayed reports that the newest claim is this log's, but has landed in another store than the one that it follows.
+// The log deletes that one only after it has logged the new number.
+func (o owner) hasStrayed(found claims) bool {
+	c := found.newest
+	isUnconfirmed := o.Number > 0 && c.number > o.Number && slices.Contains(o.Tokens, c.Token)
+	return isUnconfirmed && c.TakenOver != c.number && !slices.Contains(found.paths, claimPath(o.ID, c.number-1))
+}
+
 // holdAt notes where this leader runs.
 func (o *owner) holdAt(place string, b *broker.Broker) {
 	o.Branch = b.Branch()

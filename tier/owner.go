@@ -189,7 +189,7 @@ func (k *keeper) step() error {
 	switch {
 	case newest == nil && o.Number == 0:
 		return k.adopt(o)
-	case newest == nil || newest.number < o.Number:
+	case newest == nil || newest.number < o.Number || o.hasStrayed(found):
 		return k.pauseFor(reasonOtherStore)
 	case newest.Kind == claimDispute:
 		if slices.Contains(o.Tokens, newest.Token) {
@@ -279,8 +279,16 @@ func (k *keeper) put(o owner, after, c *claim) (err error) {
 	c.Host, c.Time = k.options.Host, k.options.Clock.Now()
 	changes := k.stats.changes()
 	k.held.Store(nil)
-	err = objstore.Claim(k.term.ctx, k.options.Store, c.path, c.encode(), true)
-	if err = k.request("write", c.path, err); errors.Is(err, objstore.ErrExists) {
+	err = k.request("write", c.path, objstore.Claim(k.term.ctx, k.options.Store, c.path, c.encode(), true))
+	if err == nil && after != nil && c.TakenOver != c.number { // the store may have changed since that was read
+		if _, err = k.options.Store.Get(k.term.ctx, after.path); errors.Is(err, objstore.ErrNotFound) {
+			return errLookAgain
+		} else if errors.Is(err, objstore.ErrArchived) {
+			err = nil
+		}
+		err = k.request("read", after.path, err)
+	}
+	if errors.Is(err, objstore.ErrExists) {
 		return errLookAgain
 	} else if err != nil {
 		return err

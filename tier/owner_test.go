@@ -336,3 +336,28 @@ func TestAnIdleOwnerMakesOneReadForEachLook(t *testing.T) {
 		t.Errorf("%d other requests", more)
 	}
 }
+
+func TestAClaimThatLandsInAnotherStoreDoesNotAdoptIt(t *testing.T) {
+	n := start(t).evicted(1)
+	mounts := make(chan func(), 1)
+	n.bucket.interceptClaims(func(_ context.Context, verb, _ string, do func() error) error {
+		if verb == "put claim" {
+			n.bucket.interceptClaims(nil)
+			mounts <- n.bucket.unmount()
+		}
+		return do()
+	})
+	n.restart()
+	mount := <-mounts
+	n.produce("t", 0, 10)
+	n.await("t", "it is paused, or uploads", func(st tier.Status) bool {
+		return st.State == tier.StatePaused || st.LagMessages == 0
+	})
+	if files := n.files("t"); len(files) > 0 {
+		t.Fatalf("the other store has %v", files)
+	}
+	n.restart()
+	n.awaitPaused("--tier-to")
+	mount()
+	n.mustGoOn(20)
+}
