@@ -159,7 +159,8 @@ func (v view) each(topic string, partition int, r client.Range, visit func(*test
 		if err != nil {
 			return err
 		}
-		if page.Next <= from || page.Resets != nil {
+		hasAll := uint64(len(page.Messages)) == r.Next-from // and may tell of a gap that follows the range
+		if page.Next <= from || (page.Resets != nil && !hasAll) {
 			return fmt.Errorf("%s/%d: the page at offset %d of %d ends at %d: %v",
 				topic, partition, from, r.Next, page.Next, page.Resets)
 		}

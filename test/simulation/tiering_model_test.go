@@ -402,7 +402,9 @@ func (t *tiering) checkEnd() error {
 			continue
 		}
 		needed := func(at client.Position) bool { return known[f.folder].retains(at) || isReading(f.rows[at]) }
-		if !slices.ContainsFunc(slices.Collect(maps.Keys(f.rows)), needed) && len(f.rows) > 0 {
+		isIt := func(lost missingFile) bool { return strings.HasSuffix(f.name, lost.Name) }
+		standsForGaps := len(f.rows) == 0 || slices.ContainsFunc(f.folder.givenUp, isIt)
+		if !slices.ContainsFunc(slices.Collect(maps.Keys(f.rows)), needed) && !standsForGaps {
 			return fmt.Errorf("%s is still there, with %s, which are deleted", f.name, spansOf(f.rows))
 		}
 		files[f.folder] = append(files[f.folder], f)
@@ -438,16 +440,24 @@ func (t *tiering) checkTopic(folder *tierFolder, tt tieredTopic, files []*tierFi
 			rows[at] = m
 		}
 	}
+	views := []view{t.main.view()}
+	if t.mayFailReads() { // A node reports a file that it could not read until it has.
+		for _, n := range t.main.members {
+			views = append(views, n.view())
+		}
+	}
 	var wrong error
 	for p, r := range tt.ranges {
-		err := t.eachNotGivenUp(folder, p, r, func(got *testkit.Message) {
+		compare := func(got *testkit.Message) {
 			at, m := client.Position{Partition: p, Offset: got.Offset}, t.identifyIn(tt.Topic, got)
 			if rows[at] != m {
 				wrong = fmt.Errorf("%s has %v at %v, and its files have %v", tt.Topic, m, at, rows[at])
 			}
-		})
-		if err != nil {
-			return err
+		}
+		for _, v := range views {
+			if err := v.eachNotGivenUp(folder, p, r, compare); err != nil {
+				return err
+			}
 		}
 	}
 	return errors.Join(wrong, t.checkSkipped(folder, tt))
@@ -457,13 +467,13 @@ func (f *tierFolder) hasGivenUp(at client.Position) bool {
 	return slices.ContainsFunc(f.givenUp, func(lost missingFile) bool { return lost.has(at) })
 }
 
-// eachNotGivenUp is view.each, but leaves out the offsets that may be gaps.
-func (t *tiering) eachNotGivenUp(f *tierFolder, p int, r client.Range, visit func(*testkit.Message)) error {
+// eachNotGivenUp is each, but leaves out the offsets that may be gaps.
+func (v view) eachNotGivenUp(f *tierFolder, p int, r client.Range, visit func(*testkit.Message)) error {
 	for next := r.Earliest; next <= r.Next; next++ {
 		if next < r.Next && !f.hasGivenUp(client.Position{Partition: p, Offset: next}) {
 			continue
 		}
-		if err := t.main.view().each(f.topic, p, client.Range{Earliest: r.Earliest, Next: next}, visit); err != nil {
+		if err := v.each(f.topic, p, client.Range{Earliest: r.Earliest, Next: next}, visit); err != nil {
 			return err
 		}
 		r.Earliest = next + 1
