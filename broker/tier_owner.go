@@ -3,6 +3,7 @@ package broker
 import (
 	"ayder/aof"
 	"ayder/engine"
+	"ayder/raftlog"
 )
 
 // TierOwnerName is that of the record of the log's claim to its tier store. No other definition can have it.
@@ -24,3 +25,6 @@ func (c *Call) PutTierOwner(old *engine.Definition, body []byte) error {
 		return cmd, err
 	})
 }
+
+// RequireArchives refuses until every node would spare the archives of tiered topics as the leader of an erasure.
+func (b *Broker) RequireArchives() error { return b.Require(raftlog.VersionArchives) }

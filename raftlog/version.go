@@ -23,6 +23,8 @@ const (
 
 	// VersionGaps has the command that gives messages up.
 	VersionGaps Version = 14
+	// VersionArchives has leaders that ask before they erase a tiered topic's archive.
+	VersionArchives Version = 14
 )
 
 // String returns major.minor.

@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -45,4 +46,19 @@ func (s *Service) whyArchived(c *broker.Call, m *engine.Manifest) (string, error
 	}
 	return fmt.Sprintf("--tier-keep-deleted keeps %d files with its deleted messages in %s, %d bytes in all: "+
 		"to erase those too, run ayder erase --archives %s", files, m.Folder, bytes, m.Name), nil
+}
+
+// CheckLeaderSpares refuses an erasure on a follower whose leader may be of 0.8.0, which would take the archives too.
+func (s *Service) CheckLeaderSpares(ctx context.Context, log Log, had Folders) error {
+	if len(had) == 0 || s.term.Load() != nil {
+		return nil
+	}
+	c, stop := ownCall(ctx, log)
+	defer stop()
+	for _, m := range had {
+		if s.isArchive(c.Engine, m) {
+			return c.Broker().RequireArchives()
+		}
+	}
+	return nil
 }

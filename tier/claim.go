@@ -26,6 +26,7 @@ const (
 	claimsFolder = "_owners"
 	claimVersion = 1
 	idBytes      = 6
+	forkBytes    = 4
 	tokensMax    = 16 // that the log remembers
 )
 
@@ -72,7 +73,7 @@ var claimNameForm = regexp.MustCompile(`^([a-z0-9]+)-(\d{10,19})\.json(\.[A-Z0-9
 type claims struct {
 	newest *claim   // nil if there is none
 	paths  []string // of all
-	shared bool     // there are claims with another id too
+	listed []string // the ids of all logs that have a list of old folders
 }
 
 // readClaims takes a claim that it cannot understand for a dispute, which a takeover ends.
@@ -80,9 +81,9 @@ func (s *Service) readClaims(ctx context.Context, id string) (found claims, _ er
 	var number uint64
 	err := s.options.Store.Walk(ctx, claimsFolder, func(o objstore.Object) error {
 		switch match := claimNameForm.FindStringSubmatch(o.Name); {
-		case match == nil:
-		case match[1] != id:
-			found.shared = true
+		case strings.HasSuffix(o.Name, oldFoldersSuffix):
+			found.listed = append(found.listed, strings.TrimSuffix(o.Name, oldFoldersSuffix))
+		case match == nil || match[1] != id:
 		default:
 			found.paths = append(found.paths, claimsFolder+"/"+o.Name)
 			if match[3] == "" {
@@ -101,7 +102,7 @@ func (s *Service) readClaims(ctx context.Context, id string) (found claims, _ er
 	if err = s.request("read", path, err); err != nil && !errors.Is(err, objstore.ErrArchived) {
 		return found, err
 	}
-	c := &claim{number: number, path: path}
+	c := &claim{number: number, path: path, data: data}
 	if json.Unmarshal(data, c) != nil || c.Version != claimVersion {
 		c.Kind = claimDispute
 	}
@@ -121,6 +122,9 @@ type owner struct {
 	Epoch   string `json:"epoch,omitempty"`
 	Cluster string `json:"cluster,omitempty"`
 	Term    uint64 `json:"term,omitempty"`
+
+	// Fork ends the names of new files. It changes whenever the log may leave files of another history behind.
+	Fork string `json:"fork,omitempty"`
 
 	Heir bool `json:"heir,omitempty"` // it has taken over the owner's backup, which may lack the last tokens
 

@@ -65,7 +65,7 @@ func (e *encoder) add(partition int, offset, end uint64) (next, newestMs uint64,
 // encodeNext makes the next file of a manifest, and its entry. It returns nil if no message is left for it.
 func (r *runner) encodeNext(m *engine.Manifest, p plan) (*engine.TierFile, []byte, error) {
 	oldestMs := p.backlog.oldestMs()
-	f := &engine.TierFile{Number: m.Next, Name: newFileName(m.Next, oldestMs)}
+	f := &engine.TierFile{Number: m.Next, Name: newFileName(m.Next, oldestMs, ownerOf(r.broker).Fork)}
 	f.Parts = make([]engine.TierPart, max(len(p.backlog), len(m.Ends)))
 	for i := range f.Parts {
 		end := uploadedEnd(m, i)

@@ -151,9 +151,14 @@ func (g erasureGoal) reached(e *engine.Engine) bool {
 	return m == nil || (g.floors != nil && !g.floors.exceed(m.Erased))
 }
 
-// isErased also asks the leader's last listing, because a late request may have brought an erased file back.
+// isErased also asks the leader's last listing, because a restore or a late request may have left unknown files.
 func (s *Service) isErased(e *engine.Engine, g erasureGoal) bool {
-	return g.reached(e) && s.term.Load().factsOf(e.Manifest(g.manifest.Topic)).folder.unknownFiles == 0
+	m, tm := e.Manifest(g.manifest.Topic), s.term.Load()
+	if m == nil || tm == nil || !s.HasStore() {
+		return g.reached(e)
+	}
+	folder := tm.factsOf(m).folder
+	return g.reached(e) && folder.unknownFiles == 0 && (folder.made || m.Next == 0)
 }
 
 // erasureObstacle says why waiting for a goal is pointless, as far as this node knows.
@@ -205,8 +210,12 @@ func (r *runner) beginErasure(t *topic, m *engine.Manifest) error {
 	goal := erasureGoalOf(r.engine, m)
 	e := &erasure{floors: goal.floors, number: asked}
 	if goal.reached(r.engine) {
+		var err error
+		if m.Next > 0 && !t.known().folder.made {
+			err = r.list(t, m)
+		}
 		e.end(t)
-		return nil
+		return err
 	}
 	if known := t.known(); known.confirmed <= known.erasures {
 		var err error

@@ -21,14 +21,14 @@ const adviceOldVersions = "allow the key s3:ListBucketVersions and s3:DeleteObje
 // rest is that look.
 type rest struct {
 	*runner
-	id     string
-	shared bool
-	had    Folders // when the erasure began
-	has    Folders
+	id  string
+	had Folders // when the erasure began
+	has Folders
 
-	kept    map[string]string // reasons, by topic
-	pinned  map[string]bool   // files of which a version stays
-	markers bool              // there are some to delete
+	kept     map[string]string // reasons, by topic
+	pinned   map[string]bool   // files of which a version stays
+	released bool              // the claim is gone, and asking for it would write another
+	markers  bool              // there are some to delete
 }
 
 // eraseRest is given the manifests from before the erasure.
@@ -59,7 +59,7 @@ func (e *rest) run() error {
 	} else if o.Number > 0 && (found.newest == nil || found.newest.number < o.Number) {
 		return errors.New(reasonOtherStore)
 	}
-	e.id, e.shared = o.ID, found.shared
+	e.id = o.ID
 	folders, err := e.findForgotten()
 	if err != nil {
 		return err
@@ -95,7 +95,11 @@ func (e *rest) release() error {
 	} else if err != nil {
 		return err
 	}
-	e.ownedUntil = never // asking again would write a new claim, and no file with messages is left
+	e.released = true
+	if slices.Contains(slices.Collect(maps.Values(e.makers)), e.id) {
+		_ = e.options.Store.Delete(e.ctx, oldFoldersPath(e.id)) // it has only names
+	}
+	e.markers = true
 	_ = e.eraseOld(e.eraseVersion)
 	return e.eraseOld(e.eraseMarker)
 }
@@ -103,14 +107,8 @@ func (e *rest) release() error {
 // keepForeign names a folder that may be this log's or another's.
 func (e *rest) keepForeign(folder string) {
 	topic, _, _ := strings.Cut(folder, "/")
-	isOurName := e.engine.Topic([]byte(topic)) != nil
-	for _, m := range e.had {
-		isOurName = isOurName || m.Name == topic
-	}
-	if isOurName || !e.shared {
-		e.keep(topic, "the tier store has files or old versions in "+folder+", which this log does not know: "+
-			"unless another server uses that folder, delete it yourself")
-	}
+	e.keep(topic, "the tier store has files or old versions in "+folder+", which no log claims: "+
+		"unless a server of 0.8.0 uses that folder, delete it yourself")
 }
 
 // eraseOld stays one version behind, because a store may not go on with a listing whose last item has been deleted.
@@ -135,18 +133,18 @@ func (e *rest) eraseOld(erase func(objstore.Version) error) error {
 }
 
 func (e *rest) isOurs(folder string) bool {
-	return makerOf(folder) == e.id || e.had[folder] != nil || e.has[folder] != nil
+	return e.makers.of(folder) == e.id || e.had[folder] != nil || e.has[folder] != nil
 }
 
 func (e *rest) isOurClaim(path string) bool {
-	return strings.HasPrefix(path, claimsFolder+"/"+e.id+"-")
+	return strings.HasPrefix(path, claimsFolder+"/"+e.id+"-") || path == oldFoldersPath(e.id)
 }
 
 func (e *rest) eraseVersion(v objstore.Version) error {
 	folder, name, number, isFile := parsePath(v.Name)
 	switch {
 	case !e.isOurClaim(v.Name) && (!isFile || !e.isOurs(folder)):
-		if isFile && !v.Marker && makerOf(folder) == "" {
+		if isFile && !v.Marker && e.makers.of(folder) == "" {
 			e.keepForeign(folder)
 		}
 		return nil
@@ -208,15 +206,17 @@ func (e *rest) isDead(folder, name string, number uint64) (bool, error) {
 func (e *rest) eraseMarker(v objstore.Version) error {
 	folder, _, _, isFile := parsePath(v.Name)
 	isFree := (isFile && e.isOurs(folder) && !e.pinned[v.Name]) || (e.isOurClaim(v.Name) && !e.pinned[claimsFolder])
-	if v.Marker && isFree && len(e.kept) == 0 {
-		_ = e.deleteOld(v) // it has no messages
+	if v.Marker && isFree && e.markers && len(e.kept) == 0 {
+		e.markers = e.deleteOld(v) == nil // they have no messages, so they may stay
 	}
 	return nil
 }
 
 func (e *rest) deleteOld(v objstore.Version) error {
-	if err := e.own(); err != nil {
-		return err
+	if !e.released {
+		if err := e.stillOwn(); err != nil {
+			return err
+		}
 	}
 	return e.request("delete a version of", v.Name, e.options.Store.DeleteOld(e.ctx, v.Name, v.ID))
 }

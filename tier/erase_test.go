@@ -10,6 +10,7 @@ import (
 
 	"ayder/backup"
 	"ayder/backup/objstore"
+	"ayder/engine"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 	"ayder/tier"
@@ -83,6 +84,7 @@ func TestAFollowerErasesOldVersionsAndArchives(t *testing.T) {
 	n.withVersions().withFiles(2).deleteBefore("t", 0, 15)
 	s := c.Machine(c.Nodes[2])
 	follower := &node{s, t, n.bucket, s.Connect(t)}
+	testkit.Eventually(t, "the version has risen", func() bool { return s.Broker().RequireArchives() == nil })
 	if kept := follower.erase(); !strings.Contains(kept, "--archives t") {
 		t.Errorf("kept: %q", kept)
 	}
@@ -149,5 +151,64 @@ func TestAFolderOfNoLogIsNamedAndNeverDeleted(t *testing.T) {
 	n.bucket.set("old/k3f9x2/day=2027-01-01/0000000000-abcdefgh.parquet", []byte("x"))
 	if kept, pruned := n.erase(), n.prune("*"); !strings.Contains(kept, "old/k3f9x2") || pruned != nil {
 		t.Error(kept, pruned)
+	}
+}
+
+func TestAResumeDoesNotSetOffAnOldErasure(t *testing.T) {
+	original := start(t, "--backup-to="+servertest.BackupDir).evicted(2)
+	testkit.Must(t, original.Stop())
+	n := restoredFrom(original, backup.Target{}).started()
+	n.erase()
+	n.Pass(time.Hour)
+	n.client.MustDo(t, "DELETE", "/broker/topics/t", "")
+	n.resume("*")
+	n.settle()
+	n.mustHold("t", span(0, 20))
+}
+
+// withOldFolder gives a topic a folder like those of 0.8.0, and tiers it.
+func (n *node) withOldFolder(topic, random string) *node {
+	n.create(topic, 1)
+	id := n.Broker().Engine().Topic([]byte(topic)).ID()
+	m := &engine.Manifest{Topic: id, Name: topic, Folder: topic + "/" + random, Branch: n.Broker().Branch()}
+	_, err := n.call().PutManifest(id, nil, m, nil)
+	testkit.Must(n.t, err)
+	n.tier(topic, time.Millisecond)
+	n.produce(topic, 0, 10)
+	n.awaitUploaded(topic)
+	return n
+}
+
+func TestEachLogOfASharedStoreErasesOnlyItsOwnOldFolders(t *testing.T) {
+	one := start(t, "--tier-keep-deleted=0").withVersions().withOldFolder("t", "aaaaaa")
+	other := newNode(t, one.bucket).started().withOldFolder("t", "bbbbbb")
+	one.client.MustDo(t, "DELETE", "/broker/topics/t", "")
+	testkit.Eventually(t, "it is forgotten", func() bool { return one.Tiers().Glance(one.Broker()) == nil })
+	if kept := other.erase(); kept != "" || len(one.oldFiles()) != 1 {
+		t.Errorf("%v: %s", one.oldFiles(), kept)
+	}
+	if kept := one.erase(); kept != "" || one.oldFiles() != nil {
+		t.Errorf("%v: %s", one.oldFiles(), kept)
+	}
+	other.mustHold("t", span(0, 10))
+}
+
+func TestAFollowerErasesOldVersionsWhenNothingIsTieredAnyMore(t *testing.T) {
+	c, n := startCluster(t, "AYDER_TIER_KEEP_DELETED_MS=0")
+	n.withVersions().evicted(1).client.MustDo(t, "DELETE", "/broker/topics/t", "")
+	testkit.Eventually(t, "it is forgotten", func() bool { return n.Tiers().Glance(n.Broker()) == nil })
+	c.Lead(c.Nodes[1])
+	s := c.Machine(c.Nodes[2])
+	if kept := (&node{s, t, n.bucket, s.Connect(t)}).erase(); kept != "" || n.oldFiles() != nil {
+		t.Errorf("%v: %s", n.oldFiles(), kept)
+	}
+}
+
+func TestAnErasureNamesUnknownFilesAfterARestart(t *testing.T) {
+	n := restoredFrom(forked(t), backup.Target{}).started()
+	n.resume("*")
+	n.restart()
+	if kept := n.erase(); !strings.Contains(kept, "--prune") {
+		t.Errorf("kept: %q", kept)
 	}
 }

@@ -192,6 +192,11 @@ func (r *runner) verifyEviction(t *topic, m, next *engine.Manifest, f *engine.Ti
 				OffsetRange{uint32(i), at(from, i), part.First})}
 		}
 	}
+	if t.known().held != "" { // or each retry would download the file
+		if why, _ := r.whyExpiring(m, f); why != "" {
+			return hold{errors.New(why)}
+		}
+	}
 	if err := r.readBack(t, m, f, from); err != nil {
 		return err
 	}

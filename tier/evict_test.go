@@ -271,6 +271,9 @@ func TestNothingIsEvictedThatTheStoreWillDeleteBeforeRetention(t *testing.T) {
 			t.Fatalf("%+v", st)
 		}
 	}
+	if gets := n.bucket.count("get"); gets > 1 {
+		t.Errorf("the file was downloaded %d times", gets)
+	}
 	keep(29 * day)
 	n.Pass(time.Minute)
 	n.awaitLocalOffset(10)

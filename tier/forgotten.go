@@ -19,7 +19,7 @@ type forgotten struct {
 	folder string
 	files  uint64
 	names  []string // the first ones
-	isOurs bool     // otherwise its name shows no log, as with 0.8.0
+	isOurs bool     // otherwise it is not known which log has made it
 }
 
 func (f *forgotten) topic() string {
@@ -42,13 +42,21 @@ func FoldersOf(e *engine.Engine) Folders {
 // findForgotten leaves out the folders of other logs. On the leader, the status shows what it finds of this log's.
 func (r *runner) findForgotten() ([]*forgotten, error) {
 	id, known := ownerOf(r.broker).ID, FoldersOf(r.engine)
+	claims, err := r.readClaims(r.ctx, id)
+	if err == nil {
+		r.makers, err = r.readMakers(r.ctx, claims.listed)
+	}
+	if err != nil {
+		return nil, err
+	}
 	found := map[string]*forgotten{}
-	err := r.options.Store.Walk(r.ctx, "", func(o objstore.Object) error {
+	err = r.options.Store.Walk(r.ctx, "", func(o objstore.Object) error {
 		folder, _, _, isFile := parsePath(o.Name)
-		if maker := makerOf(folder); !isFile || known[folder] != nil || (maker != id && maker != "") {
+		maker := r.makers.of(folder)
+		if !isFile || known[folder] != nil || (maker != id && maker != "") {
 			return nil
 		}
-		f := cmp.Or(found[folder], &forgotten{folder: folder, isOurs: makerOf(folder) == id})
+		f := cmp.Or(found[folder], &forgotten{folder: folder, isOurs: maker == id})
 		if len(f.names) < unknownMax {
 			f.names = append(f.names, o.Name[len(folder)+1:])
 		}

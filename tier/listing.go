@@ -24,6 +24,7 @@ const (
 
 // survey is how a folder differs from its manifest.
 type survey struct {
+	made         bool          // in this term
 	missing      []fault       // that the log can replace, by number
 	lost         []fault       // that it cannot, by number
 	shown        []MissingFile // the first of them
@@ -77,6 +78,7 @@ func (r *runner) list(t *topic, m *engine.Manifest) error {
 	}
 	slices.Sort(l.survey.unknown)
 	found := l.survey
+	found.made = true
 	if len(found.lost) > 0 || found.expiring != "" {
 		r.period(listLostEvery)
 	}

@@ -32,9 +32,15 @@ func newManifest(b *broker.Broker, t *engine.Topic) *engine.Manifest {
 }
 
 // newFileName is within a manifest's folder.
-func newFileName(number, storedMs uint64) string {
+func newFileName(number, storedMs uint64, fork string) string {
 	day := time.UnixMilli(int64(storedMs)).UTC().Format(time.DateOnly)
-	return fmt.Sprintf("day=%s/%010d-%s.parquet", day, number, randomText(fileRandomBytes))
+	return fmt.Sprintf("day=%s/%010d-%s.parquet", day, number, randomText(fileRandomBytes)+fork)
+}
+
+// forkOf returns what newFileName was given.
+func forkOf(file string) string {
+	random := strings.TrimSuffix(file[strings.LastIndexByte(file, '-')+1:], ".parquet")
+	return random[min(len(random), fileRandomBytes):]
 }
 
 var fileNameForm = regexp.MustCompile(`^(day=\d+-\d\d-\d\d/)(\.?)((\d{10,19})-[a-z0-9]+\.parquet)(\.[A-Z0-9]+\.tmp)?$`)
@@ -57,15 +63,6 @@ func parsePath(path string) (folder, file string, number uint64, ours bool) {
 		}
 	}
 	return folder, file, number, ours
-}
-
-// makerOf is the id of the log that has made a folder, or "" if its name has none.
-func makerOf(folder string) string {
-	_, name, _ := strings.Cut(folder, "/")
-	if id, _, hasID := strings.Cut(name, "-"); hasID {
-		return id
-	}
-	return ""
 }
 
 // pathOf is the name in the store of something in a manifest's folder.

@@ -180,9 +180,12 @@ func TestAMemberThatLeadsWithTheRightStoreEndsItsReport(t *testing.T) {
 
 func TestAFailoverDoesNotWaitForTheStoreButACopyOfTheClusterDoes(t *testing.T) {
 	c, n := startCluster(t)
+	s := c.Machine(c.Nodes[1])
+	testkit.Eventually(t, "both have seen who leads", func() bool {
+		return len(s.Broker().Status().LeaderChanges) > 0 && len(n.Broker().Status().LeaderChanges) > 0
+	})
 	n.evicted(1)
 	c.Lead(c.Nodes[1])
-	s := c.Machine(c.Nodes[1])
 	n = &node{s, t, n.bucket, s.Connect(t)}
 	n.mustGoOn(10)
 	if puts := n.bucket.count("put claim"); puts != 2 {
@@ -190,7 +193,7 @@ func TestAFailoverDoesNotWaitForTheStoreButACopyOfTheClusterDoes(t *testing.T) {
 	}
 
 	for _, member := range c.Nodes { // so that no process has seen the last leader
-		c.Stop(member)
+		c.Crash(member)
 	}
 	c.Start(c.Nodes[0], c.Nodes[2])
 	s = c.Machine(c.Leader())

@@ -14,9 +14,9 @@ import (
 )
 
 // One log at a time may change the files: the one that has the token of the store's newest claim. Each leader writes a
-// claim, and another after it has changed files, so older copies of its log lack the token.
+// claim, and more while it changes files, so older copies of its log lack the token.
 //
-// A copy that is up to date has it. So a leader that may be a copy of the last one first writes a request, and waits.
+// A recent copy has it. So a leader that may be a copy looks for files that it lacks, writes a request, and waits.
 // An owner that still runs answers with a claim, which the copy lacks. Both compete for the same number, so one wins.
 // An owner that comes too late for that writes a dispute, which stops both.
 
@@ -25,7 +25,7 @@ const (
 	requestLooks = 3               // for which a request waits; the first may come at once
 
 	// A claim is renewed no more often than the first. The second keeps it from a rule that deletes old objects.
-	renewBusyEvery = time.Minute
+	renewBusyEvery = 10 * time.Minute
 	renewIdleEvery = 24 * time.Hour
 )
 
@@ -42,15 +42,17 @@ type keeper struct {
 	questions chan question
 	held      atomic.Pointer[claim]  // mine, if it is a held one and the former owner can know of it
 	pause     atomic.Pointer[string] // why this log may not change the store, or nil
-	hasForked atomic.Bool            // at some time, so the store may have files of another history
 
 	// The rest is that goroutine's own.
-	call    *broker.Call
-	mine    *claim        // the last one of this term, unless another has followed
-	mineAt  time.Duration // by Service.steady
-	changes uint64        // of Service.stats, at that time
-	looks   int           // since then, or since a failure
-	unsure  claim         // of a write that may still arrive: its number and its token
+	call     *broker.Call
+	mine     *claim        // the last one of this term, unless another has followed
+	mineAt   time.Duration // by Service.steady
+	changes  uint64        // of Service.stats, at that time
+	looks    int           // since then, or since a failure
+	searched string        // the fork after which the store was searched for forgotten folders
+	noted    bool          // it has written down the folders without an id
+	rival    string        // the token of a request whose outcome it waits for
+	unsure   claim         // of a write that may still arrive: its number and its token
 }
 
 // question is answered once its work is done, and no request waits.
@@ -114,7 +116,7 @@ func (k *keeper) run() {
 		if err != nil {
 			k.waitAnew() // the owner may not have reached the store either
 		}
-		if err != nil || !k.hasRequested() {
+		if err != nil || (!k.hasRequested() && k.rival == "") {
 			for _, q := range waiting {
 				q.answer <- err
 			}
@@ -142,7 +144,7 @@ func (k *keeper) hasRequested() bool { return k.mine != nil && k.mine.Kind == cl
 
 func (k *keeper) lookIfInUse() error {
 	switch {
-	case k.mine == nil && k.paused() == "" && !isInUse(k.call.Engine):
+	case k.mine == nil && k.paused() == "" && ownerOf(k.call.Broker()).Number == 0 && !isInUse(k.call.Engine):
 		return nil
 	case k.holds() && !k.isRenewalDue():
 		return k.check()
@@ -198,16 +200,27 @@ func (k *keeper) step() error {
 		return k.pauseFor(reasonDisputed)
 	case k.mine != nil && newest.Token == k.mine.Token:
 		return k.goOn(o, found)
+	case newest.Token == k.unsure.Token: // its answer was lost
+		return k.noteWritten(o, newest)
 	case !o.continues(newest) && wasHere && newest.TakenOver <= o.Number:
 		return k.write(o, newest, claimDispute)
 	case !o.continues(newest):
 		return k.pauseFor(reasonSuperseded(newest))
 	case wasHere:
 		return k.write(o, newest, claimHeld)
-	case k.hasRequested(): // two newcomers
-		return k.write(o, newest, claimDispute)
+	case newest.Kind == claimRequest && !slices.Contains(o.Tokens, newest.Token) && k.letsGoFirst(newest):
+		return nil
 	}
-	return k.write(o, newest, claimRequest)
+	return k.askForStore(o, newest)
+}
+
+// letsGoFirst reports that another copy's request may still be answered, or be followed by its claim.
+func (k *keeper) letsGoFirst(request *claim) bool {
+	if k.rival != request.Token {
+		k.mine, k.rival = nil, request.Token
+		k.waitAnew()
+	}
+	return k.looks < 2*requestLooks
 }
 
 // goOn is the step for a leader whose claim is the newest.
@@ -219,14 +232,20 @@ func (k *keeper) goOn(o owner, found claims) error {
 		return k.write(o, found.newest, claimHeld)
 	}
 	if !k.hasRequested() {
+		if !k.noted {
+			if err := k.listOldFolders(o.ID); err != nil {
+				return err
+			}
+		}
+		k.noted = true
 		k.held.Store(k.mine)
 	}
 	if k.pause.Swap(nil) != nil {
 		k.options.Logger.Info("tiering is no longer paused")
 		k.term.relist()
 	}
-	hasForked := found.newest.TakenOver > 0 || wasRestored(k.call.Broker())
-	if hasForked && k.holds() && !k.hasForked.Swap(true) {
+	if k.holds() && o.Fork != k.searched {
+		k.searched = o.Fork
 		k.term.search.Ring()
 	}
 	return nil
@@ -268,7 +287,6 @@ func (k *keeper) write(o owner, after *claim, kind string) error {
 }
 
 func (k *keeper) put(o owner, after, c *claim) (err error) {
-	b := k.call.Broker()
 	if k.unsure.number != c.number || !slices.Contains(o.Tokens, k.unsure.Token) {
 		k.unsure = claim{number: c.number, Token: rand.Text()}
 		if o, err = o.log(k.call, func(o *owner) { o.addToken(k.unsure.Token, after) }); err != nil {
@@ -277,7 +295,6 @@ func (k *keeper) put(o owner, after, c *claim) (err error) {
 	}
 	c.Token, c.path = k.unsure.Token, claimPath(o.ID, c.number)
 	c.Host, c.Time = k.options.Host, k.options.Clock.Now()
-	changes := k.stats.changes()
 	k.held.Store(nil)
 	err = objstore.Claim(k.term.ctx, k.options.Store, c.path, c.encode(), true)
 	if err = k.request("write", c.path, err); errors.Is(err, objstore.ErrExists) {
@@ -285,10 +302,18 @@ func (k *keeper) put(o owner, after, c *claim) (err error) {
 	} else if err != nil {
 		return err
 	}
-	_, err = o.log(k.call, func(o *owner) {
+	return k.noteWritten(o, c)
+}
+
+func (k *keeper) noteWritten(o owner, c *claim) error {
+	changes := k.stats.changes()
+	_, err := o.log(k.call, func(o *owner) {
 		o.Number, o.Heir = c.number, false
 		if c.Kind == claimHeld {
-			o.holdAt(k.place, b)
+			o.holdAt(k.place, k.call.Broker())
+		}
+		if c.TakenOver == c.number {
+			o.Fork = randomText(forkBytes)
 		}
 	})
 	if err != nil {
@@ -296,12 +321,13 @@ func (k *keeper) put(o owner, after, c *claim) (err error) {
 	}
 	k.mine, k.unsure = c, claim{}
 	k.mineAt, k.changes = k.steady(), changes
+	k.rival = ""
 	k.waitAnew()
 	return errLookAgain
 }
 
 func (k *keeper) pauseFor(reason string) error {
-	k.mine = nil
+	k.mine, k.rival = nil, ""
 	k.held.Store(nil)
 	if k.paused() != reason {
 		if err := k.call.ConfirmLeading(); err != nil { // or the claim may be a later leader's

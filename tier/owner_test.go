@@ -7,6 +7,7 @@ import (
 	"errors"
 	"maps"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -112,7 +113,7 @@ func TestAnOldSnapshotIsPausedAlthoughItsOriginalIsDown(t *testing.T) {
 	original := start(t).evicted(1)
 	n := snapshotOf(original)
 	original.mustGoOn(10)
-	original.Pass(time.Minute)
+	original.Pass(10 * time.Minute)
 	original.awaitClaim(2)
 	testkit.Must(t, original.Kill())
 	n.started().awaitPaused("is a copy")
@@ -274,7 +275,7 @@ func TestAStoreWithoutClaimsIsAdoptedOnlyByItsOwner(t *testing.T) {
 	original.withoutClaims()
 	behind.started().awaitPaused("newer files")
 	original.started().mustGoOn(20)
-	behind.awaitPaused("is a copy")
+	behind.awaitPaused("has been replaced")
 }
 
 func TestTwoLogsShareAStore(t *testing.T) {
@@ -321,7 +322,7 @@ func TestAStoreThatRefusesClaimsDoesNotFillTheLog(t *testing.T) {
 
 func TestAnIdleOwnerMakesOneReadForEachLook(t *testing.T) {
 	n := start(t).withFiles(1)
-	n.Pass(time.Minute)
+	n.Pass(10 * time.Minute)
 	n.awaitClaim(2)
 	testkit.Eventually(t, "the first is deleted", func() bool { return n.bucket.count("delete claim") == 1 })
 	n.HoldBackground()
@@ -334,5 +335,94 @@ func TestAnIdleOwnerMakesOneReadForEachLook(t *testing.T) {
 	}
 	if more := others() - before; more > 0 {
 		t.Errorf("%d other requests", more)
+	}
+}
+
+func TestALostAnswerAfterARebootIsNoDispute(t *testing.T) {
+	n := copyOf(start(t).evicted(1))
+	var puts atomic.Int32
+	n.bucket.interceptClaims(func(_ context.Context, verb, _ string, do func() error) error {
+		if verb == "put claim" && puts.Add(1) == 2 { // the held claim that follows the request
+			_ = do()
+			return objstore.ErrUnavailable
+		}
+		return do()
+	})
+	n.started().mustGoOn(10)
+}
+
+func TestTwoSnapshotsDoNotPauseTheirRunningOriginal(t *testing.T) {
+	original := start(t).evicted(1)
+	copies := []*node{snapshotOf(original), snapshotOf(original)}
+	for _, n := range append(copies, original) {
+		n.HoldBackground()
+	}
+	copies[0].started().awaitClaim(2)
+	lists := original.bucket.count("list claim")
+	copies[1].started()
+	testkit.Eventually(t, "the second looks", func() bool { return original.bucket.count("list claim") > lists })
+	for _, n := range copies {
+		n.Pass(5 * time.Second)
+	}
+	original.Pass(5 * time.Second)
+	original.awaitClaim(3)
+	for _, n := range copies {
+		n.Pass(5 * time.Second)
+		n.awaitPaused("is a copy")
+	}
+	if st := original.status("t"); st.State != tier.StateRunning {
+		t.Errorf("%+v", st)
+	}
+}
+
+func TestTheRequestOfACopyThatHasEndedHoldsNobodyUpForGood(t *testing.T) {
+	original := start(t).evicted(1)
+	ended := copyOf(original)
+	ended.HoldBackground()
+	ended.started().awaitClaim(2)
+	testkit.Must(t, ended.Kill())
+	snapshotOf(original).started().mustGoOn(10)
+}
+
+// The original has not renewed its claim since, so only the files show it.
+func TestASnapshotThatLacksFilesIsPaused(t *testing.T) {
+	for name, begin := range map[string]func(*testing.T) *node{
+		"of a plain log": func(t *testing.T) *node { return start(t).evicted(1) },
+		"of a restored one": func(t *testing.T) *node {
+			n := restoredFrom(forked(t), backup.Target{}).started()
+			n.resume("*")
+			n.limit("t", evictAll)
+			n.awaitLocalOffset(10)
+			return copyOf(n).started() // the undone files do not stop it from moving
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			original := begin(t)
+			original.mustGoOn(10)
+			n := snapshotOf(original)
+			original.mustGoOn(20)
+			testkit.Must(t, original.Stop())
+			n.started().awaitPaused("newer files")
+			n.mustChangeNothing()
+			original.started().mustGoOn(30)
+		})
+	}
+}
+
+func TestTheFormerOwnerBeginsNoDeletionAfterAResume(t *testing.T) {
+	original := start(t, "--backup-to="+servertest.BackupDir, "--tier-keep-deleted=0").evicted(4)
+	testkit.Must(t, original.Stop())
+	n := restoredFrom(original, backup.Target{}).started()
+	g := original.started().gate("delete")
+	original.client.MustDo(t, "DELETE", "/broker/topics/t", "")
+	<-g.arrivals
+	n.resume("*")
+	close(g.passes)
+	testkit.Eventually(t, "it is paused", func() bool {
+		return original.Tiers().Glance(original.Broker())[0].State == tier.StatePaused
+	})
+	testkit.Must(t, original.Stop())
+	if deleted := n.bucket.count("delete"); deleted > 1 {
+		t.Errorf("%d deletions", deleted)
 	}
 }

@@ -20,6 +20,9 @@ const (
 	// lateGrace is by how much a message must have missed its time for its topic to be late.
 	lateGrace = time.Minute
 
+	// retentionNear is the share of a limit of retention from which an upload goes first. It is due at a half.
+	retentionNear = 0.75
+
 	never = time.Duration(math.MaxInt64 / 2)
 )
 
@@ -124,15 +127,16 @@ func (p plan) order() []int {
 }
 
 // urgency is 0 unless an upload is due, or a local limit is exceeded. It is above 1 if retention is near, because that
-// loses messages. Otherwise it rises with the share of the local limit, or of a few files, that is taken.
+// loses messages. Otherwise it rises with the share of retention, of the local limit, or of a few files that is taken.
 func (p plan) urgency(m *engine.Manifest) float64 {
 	if p.dueIn() > 0 && !p.exceedsLocalBytes(m) {
 		return 0
 	}
-	if used := p.retentionUsed(); used >= riskWhenStalled {
+	used := p.retentionUsed()
+	if used >= retentionNear {
 		return 1 + used
 	}
-	share := float64(p.backlog.bytes()) / float64(batchFiles*p.fileBytes)
+	share := max(used, float64(p.backlog.bytes())/float64(batchFiles*p.fileBytes))
 	if p.local.LocalBytes > 0 {
 		share = max(share, float64(p.backlog.localBytes(m))/float64(p.local.LocalBytes))
 	}

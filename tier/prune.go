@@ -43,7 +43,7 @@ func (s *Service) Prune(c *broker.Call, topicOrGlob string) (files []string, err
 
 // PruneWarning is for the answer to Prune, or is "". The restored log cannot tell what the original has evicted since.
 func (s *Service) PruneWarning(c *broker.Call, _ string) string {
-	if tm := s.term.Load(); !wasRestored(c.Broker()) && (tm == nil || !tm.keeper.hasForked.Load()) {
+	if !wasRestored(c.Broker()) && ownerOf(c.Broker()).Fork == "" {
 		return ""
 	}
 	return "this log was restored, cut or copied, and " + warningOriginal

@@ -29,12 +29,13 @@ type runner struct {
 	engine *engine.Engine
 
 	storePauses backoff.Exponential
-	heldBytes   int64 // its part of counters.workingBytes
+	makers      makers // as of its last search of the store
+	heldBytes   int64  // its part of counters.workingBytes
 
 	// Of the turn.
-	dueAt      time.Duration // the earliest that a duty has asked for
-	ownedUntil time.Duration // by Service.steady
-	requested  bool          // it has used the store
+	dueAt     time.Duration // the earliest that a duty has asked for
+	owned     bool          // the store has shown the claim
+	requested bool          // it has used the store
 }
 
 // newRunner returns a runner whose calls end with ctx, or with stop.
@@ -71,8 +72,8 @@ func (r *runner) during(t *topic, giveUp <-chan time.Time, work func()) {
 	case <-r.ctx.Done():
 		return
 	}
-	r.dueAt, r.ownedUntil = never, 0
-	r.requested = false
+	r.dueAt = never
+	r.owned, r.requested = false, false
 	work()
 	r.hold(0)
 	<-t.turn
@@ -84,22 +85,20 @@ func (r *runner) hold(bytes int64) {
 	r.heldBytes = bytes
 }
 
-// own returns nil if the runner may change the store. It asks at a turn's first change, and then every few seconds.
+// own returns nil if the runner may begin work that changes the store. It asks once in a turn.
 func (r *runner) own() error {
-	if r.steady() < r.ownedUntil {
+	if r.owned {
 		return nil
 	}
 	return r.stillOwn()
 }
 
-// stillOwn asks anew. It comes before the log relies on what was done, which must have been in the right store.
+// stillOwn asks anew. It comes before a file is deleted or replaced, and before the log relies on what was done, which
+// must have been in the right store.
 func (r *runner) stillOwn() error {
-	r.ownedUntil = 0
-	if err := r.confirm(); err != nil {
-		return err
-	}
-	r.ownedUntil = r.steady() + lookEvery
-	return nil
+	err := r.confirm()
+	r.owned = err == nil
+	return err
 }
 
 func (r *runner) confirm() error {
@@ -152,7 +151,10 @@ var duties = []duty{
 func (r *runner) turn(t *topic) (failure error) {
 	for _, do := range duties {
 		m := r.engine.Manifest(t.id)
-		if m == nil || forked(r.broker, m) {
+		if m == nil {
+			break
+		} else if forked(r.broker, m) {
+			t.learn(func(f *facts) { f.erasures = r.term.erasures.Load() }) // or a resume would set them off
 			break
 		}
 		err := do(r, t, m)

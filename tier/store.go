@@ -36,8 +36,10 @@ func (r *runner) request(verb, path string, err error) error {
 
 // put writes a file. With once, an error may be objstore.ErrExists, but some stores replace the file instead.
 func (r *runner) put(m *engine.Manifest, name string, data []byte, once bool) error {
-	if err := r.own(); err != nil {
-		return err
+	if !once || !r.owned {
+		if err := r.stillOwn(); err != nil {
+			return err
+		}
 	}
 	path := pathOf(m, name)
 	r.hold(2 * int64(len(data))) // a directory takes a copy
@@ -50,7 +52,7 @@ func (r *runner) put(m *engine.Manifest, name string, data []byte, once bool) er
 }
 
 func (r *runner) delete(path string) error {
-	if err := r.own(); err != nil {
+	if err := r.stillOwn(); err != nil {
 		return err
 	}
 	err := r.request("delete", path, r.options.Store.Delete(r.ctx, path))

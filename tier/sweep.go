@@ -39,9 +39,6 @@ func (r *runner) sweep(t *topic, m *engine.Manifest) (err error) {
 	if t.removal == nil {
 		return err
 	}
-	if err := r.own(); err != nil {
-		return err
-	}
 	before := *t.removal
 	err = r.removeSome(t, m)
 	if doubt := r.stillOwn(); doubt != nil { // what was deleted may have been in another store

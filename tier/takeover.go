@@ -46,35 +46,55 @@ func isInUse(e *engine.Engine) bool {
 }
 
 // adopt writes a log's first claim. If the log has files already, only they can show that it is their owner.
-func (k *keeper) adopt(o owner) error {
+func (k *keeper) adopt(o owner) (err error) {
 	b, hasAny := k.call.Broker(), false
-	folders := FoldersOf(b.Engine())
-	for _, m := range folders {
+	for m := range b.Engine().Manifests() {
 		if forked(b, m) {
 			return k.pauseFor(reasonForked)
 		}
 		hasAny = hasAny || (m.Files > 0 && !m.Deleting)
 	}
-	if !hasAny {
-		return k.write(o, nil, claimHeld)
+	if o.Fork == "" && wasRestored(b) { // the operator has resumed it, and knows of the files that are undone
+		if o, err = o.log(k.call, func(o *owner) { o.Fork = randomText(forkBytes) }); err != nil {
+			return err
+		}
 	}
-	var found, ahead bool
-	err := k.options.Store.Walk(k.term.ctx, "", func(o objstore.Object) error {
-		folder, _, number, _ := parsePath(o.Name)
+	if hasAny {
+		if found, err := k.compareFiles(o); err != nil {
+			return err
+		} else if !found {
+			return k.pauseFor(reasonOtherStore)
+		}
+	}
+	return k.write(o, nil, claimHeld)
+}
+
+// askForStore requests the store, unless its files show that this log is behind. The claims may not show that yet.
+func (k *keeper) askForStore(o owner, newest *claim) error {
+	if _, err := k.compareFiles(o); err != nil {
+		return err
+	}
+	return k.write(o, newest, claimRequest)
+}
+
+// compareFiles reports whether the store has any file in the log's folders. It pauses if one is ahead of the log.
+func (k *keeper) compareFiles(o owner) (found bool, _ error) {
+	if k.paused() == reasonSecondWriter { // that lasts, and a listing is not cheap
+		return true, errPaused
+	}
+	folders, ahead := FoldersOf(k.call.Engine), false
+	err := k.options.Store.Walk(k.term.ctx, "", func(stored objstore.Object) error {
+		folder, file, number, _ := parsePath(stored.Name)
 		if m := folders[folder]; m != nil {
-			found, ahead = true, ahead || number > m.Next || (number == m.Next && m.Pending == nil)
+			isLater := number > m.Next || (number == m.Next && m.Pending == nil)
+			found, ahead = true, ahead || (isLater && forkOf(file) == o.Fork)
 		}
 		return nil
 	})
-	switch err = k.request("list", "the store", err); {
-	case err != nil:
-		return err
-	case !found:
-		return k.pauseFor(reasonOtherStore)
-	case ahead && !wasRestored(b): // after a restore such files are expected, and the operator has been asked
-		return k.pauseFor(reasonSecondWriter)
+	if err = k.request("list", "the store", err); err == nil && ahead {
+		err = k.pauseFor(reasonSecondWriter)
 	}
-	return k.write(o, nil, claimHeld)
+	return found, err
 }
 
 // Resumed is the outcome of Resume.
@@ -145,7 +165,6 @@ func (k *keeper) takeOver(was *string) error {
 		return err
 	}
 	k.options.Logger.Info("taking the tier store over")
-	k.hasForked.Store(false)
 	return k.look()
 }
 
@@ -201,7 +220,7 @@ func inherit(c *broker.Call) error {
 	}
 	_, err := o.log(c, func(o *owner) {
 		o.Branch, o.Heir = b.Branch(), true
-		o.Place = ""
+		o.Place, o.Fork = "", randomText(forkBytes)
 	})
 	return err
 }

@@ -2,6 +2,7 @@ package tier
 
 import (
 	"errors"
+	"slices"
 
 	"ayder/backup/objstore"
 	"ayder/engine"
@@ -41,7 +42,10 @@ func (r *runner) upload(t *topic, m *engine.Manifest) error {
 	if err := r.own(); err != nil {
 		return err
 	}
-	t.listed = t.listed || m.Next == 0 // nothing was ever written there
+	if m.Next == 0 && !t.listed { // nothing was ever written there
+		t.listed = true
+		t.learn(func(f *facts) { f.folder.made = true })
+	}
 	if m, err = r.uploadNext(t, m, p); err != nil {
 		return err
 	}
@@ -50,9 +54,15 @@ func (r *runner) upload(t *topic, m *engine.Manifest) error {
 	return nil
 }
 
+// measure keeps what the watcher has found meanwhile. That may have a newer message, and it will not look again.
 func (r *runner) measure(t *topic, source *engine.Topic, m *engine.Manifest) (backlog, error) {
-	b, err := t.known().backlog.measure(r.call, source, m)
-	t.learn(func(f *facts) { f.backlog = b })
+	was := t.known().backlog
+	b, err := was.measure(r.call, source, m)
+	t.learn(func(f *facts) {
+		if slices.Equal(f.backlog, was) {
+			f.backlog = b
+		}
+	})
 	return b, err
 }
 
@@ -81,6 +91,9 @@ func (r *runner) uploadNext(t *topic, m *engine.Manifest, p plan) (*engine.Manif
 			f.backlog = nil
 		}
 	})
+	if file == nil {
+		r.Wake()
+	}
 	if file == nil || err != nil {
 		return m, err
 	}

@@ -33,7 +33,8 @@ type bucket struct {
 
 	unconditional atomic.Bool // the server has refused If-None-Match as not implemented
 	firstVersion  atomic.Bool // the server knows only the first version of listings
-	versioned     atomic.Bool // an answer has named a version
+	sawVersion    atomic.Bool // an answer has named a version
+	sawMarker     atomic.Bool // a deletion has only added a marker
 	answered      atomic.Bool // a request has succeeded, so the endpoint is right
 }
 

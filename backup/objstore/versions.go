@@ -50,15 +50,22 @@ func (p *versionsPage) plain(key string) string {
 
 var errNoVersions = errors.New("it answers with another kind of listing")
 
-// WalkOld takes a refusal to mean that there are no versions, unless the store has shown one. Many stores have none,
-// and a key for a bucket without them need not have the right to ask.
+// hasNoVersions judges the failure of a first request for them. A key for a bucket without versions need not have the
+// right to ask. And some stores that cannot list them name a version in every answer, but keep none.
+func (b *bucket) hasNoVersions(err error) bool {
+	r := refusalIn(err)
+	if err == errNoVersions || r.notImplemented() {
+		return !b.sawMarker.Load()
+	}
+	return r.status != 0 && !errors.Is(err, ErrUnavailable) && !b.sawVersion.Load() && !b.sawMarker.Load()
+}
+
 func (b *bucket) WalkOld(ctx context.Context, folder string, visit func(Version) error) error {
 	prefix := b.folderKey(folder)
 	query := url.Values{"versions": {""}, "encoding-type": {"url"}, "prefix": {prefix}}
 	for first := true; ; first = false {
 		p, err := b.listVersions(ctx, query)
-		isRefusal := err == errNoVersions || (refusalIn(err).status != 0 && !errors.Is(err, ErrUnavailable))
-		if isRefusal && first && !b.versioned.Load() {
+		if first && b.hasNoVersions(err) {
 			return nil
 		} else if err != nil {
 			return err
@@ -114,8 +121,11 @@ func (b *bucket) acceptsWrite(a *answer) bool {
 }
 
 func (b *bucket) noteVersion(a *answer) {
-	if id := a.header.Get("X-Amz-Version-Id"); id != "" && id != "null" {
-		b.versioned.Store(true)
+	if a.header.Get("X-Amz-Version-Id") != "" { // it is "null" while versioning is suspended
+		b.sawVersion.Store(true)
+	}
+	if a.header.Get("X-Amz-Delete-Marker") == "true" {
+		b.sawMarker.Store(true)
 	}
 }
 

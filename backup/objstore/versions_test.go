@@ -1,6 +1,7 @@
 package objstore
 
 import (
+	"io/fs"
 	"net/http"
 	"slices"
 	"strings"
@@ -40,22 +41,56 @@ func TestWalkOldFollowsPagesAndSkipsPresentVersions(t *testing.T) {
 	}
 }
 
-func TestARefusalToListVersionsCountsOnceOneWasSeen(t *testing.T) {
-	for name, refuse := range map[string]roundTripFunc{
-		"denied": always(403, s3Error("AccessDenied")), "not implemented": always(501, s3Error("NotImplemented")),
-		"ignored": always(200, listing("")),
+func TestWhenARefusalToListVersionsCounts(t *testing.T) {
+	denied, unknown := always(403, s3Error("AccessDenied")), always(501, s3Error("NotImplemented"))
+	for name, c := range map[string]struct {
+		refuse  roundTripFunc
+		headers []string // of a deletion
+		counts  bool
+	}{
+		"no versions":     {denied, nil, false},
+		"a version":       {denied, []string{"X-Amz-Version-Id", "7"}, true},
+		"suspended":       {denied, []string{"X-Amz-Version-Id", "null"}, true},
+		"only named":      {unknown, []string{"X-Amz-Version-Id", "7"}, false},
+		"a marker":        {unknown, []string{"X-Amz-Delete-Marker", "true"}, true},
+		"another listing": {always(200, listing("")), nil, false},
 	} {
 		b := bucketOn(t, versionedAt, func(r *http.Request) (*http.Response, error) {
 			if r.Method == http.MethodDelete {
-				return reply(204, "", "X-Amz-Version-Id", "7")
+				return reply(204, "", c.headers...)
 			}
-			return refuse(r)
+			return c.refuse(r)
 		})
-		_, before := oldVersionsOf(t, b)
 		testkit.Must(t, b.Delete(t.Context(), "f"))
-		if _, after := oldVersionsOf(t, b); before != nil || after == nil {
-			t.Errorf("%s: %v, and then %v", name, before, after)
+		if _, err := oldVersionsOf(t, b); (err != nil) != c.counts {
+			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+// private is a file system with a folder that may not be listed.
+type private struct{ aof.FS }
+
+func (p private) ListInParts(dir string, n int, visit func([]string) error) error {
+	if strings.HasSuffix(dir, ".Trash-0") {
+		return fs.ErrPermission
+	}
+	return p.FS.ListInParts(dir, n, visit)
+}
+
+func TestAWalkOfAWholeDirectorySkipsSomebodyElsesFolder(t *testing.T) {
+	s, err := Open(private{aof.OS()}, Location{URL: t.TempDir()})
+	testkit.Must(t, err)
+	for _, name := range []string{".Trash-0/x", "t/x/y"} {
+		testkit.Must(t, s.Put(t.Context(), name, nil, false))
+	}
+	var names []string
+	err = s.Walk(t.Context(), "", func(o Object) error {
+		names = append(names, o.Name)
+		return nil
+	})
+	if err != nil || !slices.Equal(names, []string{"t/x/y"}) {
+		t.Error(names, err)
 	}
 }
 

@@ -35,15 +35,15 @@ func (d directory) Walk(ctx context.Context, folder string, visit func(Object) e
 	})
 }
 
-// systemFolders are at the top of a volume. They cannot be read, or have copies of all the rest.
-var systemFolders = []string{"lost+found", ".snapshot", ".snapshots", ".zfs", "#snapshot", "#recycle"}
+// snapshotFolders are at the top of a volume, and have copies of all the rest.
+var snapshotFolders = []string{".snapshot", ".snapshots", ".zfs", "#snapshot", "#recycle"}
 
 // walk skips what is deleted meanwhile. Links that form a cycle end in an error of Stat.
 func (d directory) walk(folder, below string, send func([]Object) error) error {
 	return d.readNames(path.Join(folder, below), func(names []string) error {
 		for _, name := range names {
 			name = path.Join(below, name)
-			if folder == "" && slices.Contains(systemFolders, name) {
+			if folder == "" && slices.Contains(snapshotFolders, name) {
 				continue
 			}
 			info, err := d.fs.Stat(d.path(path.Join(folder, name)))
@@ -53,6 +53,9 @@ func (d directory) walk(folder, below string, send func([]Object) error) error {
 			case err != nil:
 			case info.IsDir():
 				err = d.walk(folder, name, send)
+				if folder == "" && below == "" && errors.Is(err, fs.ErrPermission) { // such as lost+found
+					err = nil
+				}
 			default:
 				err = send([]Object{{Name: name, Size: info.Size()}})
 			}

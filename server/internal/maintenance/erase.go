@@ -77,6 +77,9 @@ func (e *eraser) run(archives []string) error {
 		return err
 	}
 	folders := tier.FoldersOf(m.Engine)
+	if err := m.Tiers.CheckLeaderSpares(m.lifetime, m.broker, folders); err != nil {
+		return err
+	}
 	if err := e.askLeader(raftlog.Purge); err != nil {
 		return err
 	}
@@ -209,7 +212,8 @@ func (e *eraser) askLeader(task raftlog.LeaderTask) (err error) {
 
 // isPermanent reports whether an error is a refusal that waiting for a moment would not change.
 func isPermanent(err error) bool {
-	return errors.Is(err, problem.DiskFull) || errors.Is(err, problem.StorageFailed)
+	return errors.Is(err, problem.DiskFull) || errors.Is(err, problem.StorageFailed) ||
+		errors.Is(err, problem.NotUpgraded)
 }
 
 // await reports whether ok became true in time.
