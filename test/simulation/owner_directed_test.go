@@ -44,6 +44,8 @@ func TestASnapshotRunsAsStaging(t *testing.T) {
 	copied := tiers.startCopy(n.snapshot(), func(*node) {})
 	tiers.demandPause(copied, "is a copy")
 	tiers.demandAll(copied)
+	testkit.Must(t, call(copied.direct(), "DELETE", "/broker/topics/"+cutTopic, "", nil))
+	time.Sleep(2 * keepDeleted)
 	tiers.misuse(copied, time.Minute)
 	tiers.goOn()
 }
