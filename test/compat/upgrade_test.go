@@ -183,6 +183,22 @@ func TestAFileIsGivenUpOnlyAfterTheUpgradeOfAnOldRelease(t *testing.T) {
 	giveUp(`"messages":1`)
 }
 
+// As the leader, the last release would erase the archive unasked.
+func TestAFollowerDoesNotHaveAnOldReleaseEraseAnArchive(t *testing.T) {
+	older, newer := newest.Binary(t), proc.Binary(t)
+	t.Parallel()
+	args := []string{cluster.IgnorePriorities, "--tier-to", t.TempDir(), "--tier-keep-deleted=87600h"}
+	c := cluster.Run(t, 3, proc.Options{Bin: older, Args: args})
+	c.Produce("t", 0, []byte("v"))
+	c.MustDo("PUT", "/broker/topics/t/tier", "")
+	crashInto(c, c.Nodes[1], newer)
+	c.Lead(c.Nodes[0])
+	c.Holds(c.Nodes[1], "t", 0, 1)
+	if r, err := c.Ask(c.Nodes[1], "POST", "/admin/erase", nil); !strings.Contains(string(r.Body), "not_upgraded") {
+		t.Errorf("%s %v", &r, err)
+	}
+}
+
 // A node of the release before the last could not apply the log.
 func TestANodeOfTooOldReleaseIsRefused(t *testing.T) {
 	older, last := proc.Releases[len(proc.Releases)-2].Binary(t), newest.Binary(t)
