@@ -451,3 +451,11 @@ func TestTheFormerOwnerBeginsNoDeletionAfterAResume(t *testing.T) {
 		t.Errorf("%d deletions", deleted)
 	}
 }
+
+func TestASnapshotThatLacksAFolderIsPaused(t *testing.T) {
+	original := start(t).evicted(1)
+	n := snapshotOf(original)
+	original.settle() // which tiers a new topic
+	testkit.Must(t, original.Stop())
+	n.started().awaitPaused("newer files")
+}

@@ -77,17 +77,20 @@ func (k *keeper) askForStore(o owner, newest *claim) error {
 	return k.write(o, newest, claimRequest)
 }
 
-// compareFiles reports whether the store has any file in the log's folders. It pauses if one is ahead of the log.
+// compareFiles reports whether the store has any file in the log's folders. It pauses if a file or a folder is
+// ahead of the log.
 func (k *keeper) compareFiles(o owner) (found bool, _ error) {
 	if k.paused() == reasonSecondWriter { // that lasts, and a listing is not cheap
 		return true, errPaused
 	}
 	folders, ahead := FoldersOf(k.call.Engine), false
 	err := k.options.Store.Walk(k.term.ctx, "", func(stored objstore.Object) error {
-		folder, file, number, _ := parsePath(stored.Name)
+		folder, file, number, isFile := parsePath(stored.Name)
 		if m := folders[folder]; m != nil {
 			isLater := number > m.Next || (number == m.Next && m.Pending == nil)
 			found, ahead = true, ahead || (isLater && forkOf(file) == o.Fork)
+		} else if isFile && (makers{}).of(folder) == o.ID {
+			ahead = ahead || forkOf(file) == o.Fork
 		}
 		return nil
 	})

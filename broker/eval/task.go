@@ -84,7 +84,10 @@ func (e *Env) outputBytesMax() int { return min(queryOutputMax, e.Memory.Share(4
 
 func (t *Task) hasTime() bool { return t.ctx.Err() == nil && netpoll.Now()-t.Began < int64(t.Timeout) }
 
-func (t *Task) reader(i int, w *Worker) Reader { return t.env.Patiently(w.readers[i], t.hasTime) }
+// reader waits out a failure of the tier store only if another worker has its place, or local queries would too.
+func (t *Task) reader(i int, w *Worker) Reader {
+	return t.env.Patiently(w.readers[i], func() bool { return w.replaced && t.hasTime() })
+}
 
 func (t *Task) limits() query.Limits {
 	expired := func() bool {

@@ -443,6 +443,32 @@ func TestExportsAndQueriesWaitOutAShortFailure(t *testing.T) {
 	running.Wait()
 }
 
+func TestQueriesThatWaitOutAFailureLeaveRoomForLocalOnes(t *testing.T) {
+	w := startTwins(t)
+	w.store.Fail()
+	const queries = 24 // more than have workers and stand-ins
+	var running sync.WaitGroup
+	var ended atomic.Int64
+	for i := range queries {
+		running.Go(func() {
+			defer ended.Add(1)
+			_, _ = w.reader("").page("POST", "/broker/sql", "SELECT v FROM "+tieredTwin, "")
+		})
+		testkit.Eventually(t, "it waits, or has ended", func() bool {
+			return w.TierReader().Stats().Waiting+int(ended.Load()) > i
+		})
+	}
+	r := w.reader("")
+	if _, err := r.page("POST", "/broker/sql?timeout_ms=10000", "SELECT v FROM "+plainTwin, ""); err != nil {
+		t.Error(err)
+	}
+	if ended.Load() == 0 || ended.Load() == queries {
+		t.Errorf("%d queries have ended before the store is back", ended.Load())
+	}
+	w.store.Heal()
+	running.Wait()
+}
+
 func TestReadersOfEvictedMessages(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault func(*servertest.FaultyStore)

@@ -327,14 +327,14 @@ func (r *Reader) sweepLater() {
 	})
 }
 
-// sweep drops what is idle, and whatever holds a deleted message.
+// sweep drops what is idle, and what holds only deleted messages.
 func (r *Reader) sweep(now time.Time) {
 	for _, l := range []*list.List{&r.spent, &r.open, &r.ahead} {
 		for e := l.Front(); e != nil; {
 			g := e.Value.(*group)
 			e = e.Next()
 			switch idle := now.Sub(g.lastUse()); {
-			case idle >= idleMax || r.isDeleted(g.stream, g.first):
+			case idle >= idleMax || r.isDeleted(g.stream, g.next-1):
 				r.drop(g)
 			case idle >= runIdleMax && l == &r.ahead:
 				g.moveTo(&r.spent)
@@ -344,7 +344,7 @@ func (r *Reader) sweep(now time.Time) {
 	for e := r.footers.Front(); e != nil; {
 		f := e.Value.(*file)
 		e = e.Next()
-		if now.Sub(f.usedAt) >= idleMax || r.holdsDeleted(f) {
+		if now.Sub(f.usedAt) >= idleMax || r.isDead(f) {
 			r.dropFile(f)
 		}
 	}
@@ -366,12 +366,8 @@ func (g *group) lastUse() time.Time {
 	return g.usedAt
 }
 
-func (r *Reader) holdsDeleted(f *file) bool {
-	if f.whole == nil {
-		_, kept := r.engine.FloorOf(record.Stream{Topic: f.topic})
-		return !kept
-	}
-	return slices.ContainsFunc(f.footer.Groups, func(g parquetfile.Group) bool {
-		return r.isDeleted(record.Stream{Topic: f.topic, Partition: g.Partition}, g.First)
+func (r *Reader) isDead(f *file) bool {
+	return !slices.ContainsFunc(f.footer.Groups, func(g parquetfile.Group) bool {
+		return !r.isDeleted(record.Stream{Topic: f.topic, Partition: g.Partition}, g.Next-1)
 	})
 }

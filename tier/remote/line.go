@@ -3,11 +3,13 @@ package remote
 import (
 	"container/list"
 	"context"
+	"strings"
 	"time"
 )
 
 // All downloads share one network line. If too many were under way, each would be slow, and the one that a reader waits
 // for no faster than a guess. So only about a second's worth of bytes is, and the others wait in a queue.
+// A topic that has no request under way passes it, so that another topic's slow or hanging ones do not hold it up.
 
 const (
 	// requestsMax at a time let a replay of small row groups keep up, at some dozen milliseconds each.
@@ -31,6 +33,11 @@ type download struct {
 	element *list.Element
 }
 
+func (d *download) topic() string {
+	topic, _, _ := strings.Cut(d.path, "/")
+	return topic
+}
+
 // edge is where a download begins or ends.
 type edge struct {
 	path string
@@ -45,8 +52,9 @@ type line struct {
 	starts, ends    map[edge]*download
 	queuedBytes     int64
 
-	requests  int   // under way
-	owedBytes int64 // of those, that have yet to arrive
+	requests  int            // under way
+	byTopic   map[string]int // of those
+	owedBytes int64          // of those, that have yet to arrive
 
 	periodBegan              time.Time
 	periodBytes, bytesBefore int64 // that have arrived in this lineTime, and in the last
@@ -56,7 +64,7 @@ type line struct {
 }
 
 func (l *line) init(windowBytesMax int) {
-	l.windowBytesMax = int64(windowBytesMax)
+	l.windowBytesMax, l.byTopic = int64(windowBytesMax), map[string]int{}
 	l.starts, l.ends = map[edge]*download{}, map[edge]*download{}
 }
 

@@ -192,6 +192,7 @@ func TestWhatIsWantedGoesBeforeGuessesAndTakesItsNeighboursAlong(t *testing.T) {
 			return d
 		}
 		n.store.line.requests = requestsMax
+		n.store.line.byTopic["a"], n.store.line.byTopic["b"] = 1, 1
 		add("a", 100, false)
 		add("b", 0, false)
 		add("b", 20, false)
@@ -204,6 +205,26 @@ func TestWhatIsWantedGoesBeforeGuessesAndTakesItsNeighboursAlong(t *testing.T) {
 		if want := []int64{0, 10, 20, 200, 100}; !slices.Equal(order, want) || n.Stats().Requests != 3 {
 			t.Errorf("%v, %+v", order, n.Stats())
 		}
+	})
+}
+
+func TestATopicDoesNotWaitBehindAnothersDownloads(t *testing.T) {
+	h := newHistory(t, 1, 1000, 1<<20)
+	h.bucket.rate = mbit
+	h.bucket.objects["busy/f"], h.bucket.objects["other/f"] = make([]byte, 64<<20), noise()
+	h.on(small, func(t *testing.T, n *node) {
+		for i := range int64(32) {
+			n.store.add(&download{path: "busy/f", off: i << 21, n: 1 << 20, done: func(answer) {}}, true)
+		}
+		d := &download{path: "other/f", n: 10, done: func(answer) {}}
+		n.store.add(d, true)
+		select {
+		case <-d.begun:
+		default:
+			t.Error("it waits in the queue")
+		}
+		n.Stop()
+		time.Sleep(time.Hour) // for the bucket's line
 	})
 }
 

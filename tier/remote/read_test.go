@@ -229,6 +229,7 @@ func TestAFileIsRewrittenUnderReadersThatWaitForRoom(t *testing.T) {
 	})
 }
 
+// What has a kept message stays, or a slow reader would download it again and again.
 func TestDeletedMessagesLeaveTheCache(t *testing.T) {
 	for _, h := range []*history{threeFiles(t), newHistory(t, 1, 100, 1000).withFiles(3, 100)} {
 		h.on(small, func(t *testing.T, n *node) {
@@ -242,6 +243,11 @@ func TestDeletedMessagesLeaveTheCache(t *testing.T) {
 			}
 			n.mustRead(0, 300, span(0, 300))
 			h.floor.Store(3)
+			time.Sleep(sweepPeriod + 1)
+			if !holds(3) {
+				t.Error("it has dropped a kept message")
+			}
+			h.floor.Store(100)
 			time.Sleep(sweepPeriod + 1)
 			if holds(2) || !holds(150) {
 				t.Errorf("it has a deleted message: %v; a kept one: %v", holds(2), holds(150))

@@ -196,7 +196,7 @@ func (s *store) add(d *download, wanted bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if wanted {
-		s.line.push(d, &s.line.wanted)
+		s.addWanted(d)
 	} else {
 		s.line.push(d, &s.line.guessed)
 	}
@@ -209,8 +209,25 @@ func (s *store) want(d *download) {
 	defer s.mu.Unlock()
 	if d != nil && d.in == &s.line.guessed {
 		s.line.remove(d)
-		s.line.push(d, &s.line.wanted)
+		s.addWanted(d)
 	}
+}
+
+func (s *store) addWanted(d *download) {
+	l := &s.line
+	l.push(d, &l.wanted)
+	if l.byTopic[d.topic()] == 0 && l.requests < requestsMax && s.failingLocked() == nil {
+		s.begin(d)
+	}
+}
+
+func (s *store) begin(d *download) {
+	l := &s.line
+	batch, bytes := l.take(d)
+	l.requests++
+	l.byTopic[d.topic()]++
+	l.owedBytes += bytes
+	go s.get(batch, bytes)
 }
 
 // dispatch begins the downloads that the line has room for. While the store fails, they all fail.
@@ -225,10 +242,7 @@ func (s *store) dispatch() {
 		if l.requests == requestsMax || l.owedBytes >= l.window() {
 			break
 		}
-		batch, bytes := l.take(d)
-		l.requests++
-		l.owedBytes += bytes
-		go s.get(batch, bytes)
+		s.begin(d)
 	}
 	l.checkBehind()
 }
@@ -241,6 +255,11 @@ func (s *store) get(batch []*download, bytes int64) {
 	a := s.request(bytes, do)
 	s.mu.Lock()
 	s.line.requests--
+	topic := batch[0].topic()
+	s.line.byTopic[topic]--
+	if s.line.byTopic[topic] == 0 {
+		delete(s.line.byTopic, topic)
+	}
 	s.dispatch()
 	s.mu.Unlock()
 	deliver(batch, a)
