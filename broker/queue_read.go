@@ -187,6 +187,8 @@ func (b *Broker) unreadable(ref engine.QueueRef, err error) error {
 		return nil
 	case err != nil:
 		return ReadProblem(err)
+	case b.Engine().SkipGaps(ref.Stream, ref.Offset) > ref.Offset:
+		return nil
 	}
 	return why
 }

@@ -209,7 +209,29 @@ func (r topicReader) Read(
 	if p := r.rocket(s); p != nil {
 		return p.ReadRocket(offset, end, visit), nil
 	}
+	if block && offset < r.engine.LocalFloor(s) {
+		return r.readEvicted(s, offset, end, visit)
+	}
 	return r.readLog(s, offset, end, block, visit)
+}
+
+// readEvicted is readLog for messages that may be given up while it waits for the tier store. The store then skips
+// them or fails, so the read begins again there, and presents the new gap like any other.
+func (r topicReader) readEvicted(s record.Stream, at, end uint64, visit func(record.Section) bool) (uint64, error) {
+	inGap := func() bool { return at < end && r.engine.SkipGaps(s, at) > at }
+	for more := true; ; {
+		known := r.gapCount(s)
+		next, err := r.readLog(s, at, end, true, func(sec record.Section) bool {
+			if sec.Base > at && !eval.IsGap(&sec) && inGap() {
+				return false
+			}
+			at, more = sec.Base+uint64(sec.Count), visit(sec)
+			return more
+		})
+		if !more || !inGap() || r.gapCount(s) == known {
+			return next, err
+		}
+	}
 }
 
 // ReadSince implements Reader. If messages are dropped while it searches, it continues with those that are left.
@@ -221,7 +243,7 @@ func (r topicReader) ReadSince(
 	if p == nil {
 		nowMs, leadMs := r.clock.nowAndLead()
 		q := tierRead{stream: s, at: offset, end: end, block: true, search: true, sinceMs: sinceMs, manner: r.manner}
-		return r.tiers.read(r.log, q, func(sec record.Section) bool {
+		return r.search(q, func(sec record.Section) bool {
 			return misdated(&sec, sinceMs, nowMs-leadMs, leadMs) || visit(sec)
 		})
 	}
@@ -234,6 +256,21 @@ func (r topicReader) ReadSince(
 	}
 	return offset, nil
 }
+
+// search goes on after an error if messages were given up meanwhile, because it may have waited for their file.
+func (r topicReader) search(q tierRead, visit func(record.Section) bool) (uint64, error) {
+	for {
+		known := r.gapCount(q.stream)
+		next, err := r.tiers.read(r.log, q, visit)
+		if err == nil || r.gapCount(q.stream) == known {
+			return next, err
+		}
+		q.at = next
+	}
+}
+
+// gapCount grows whenever messages of s are given up.
+func (r topicReader) gapCount(s record.Stream) int { return len(r.engine.Gaps(s, 0)) }
 
 // spoilSections invalidates each section after visit returns, as Reader's contract allows, even though most are in
 // long-lived memory.
@@ -256,8 +293,8 @@ func (r topicReader) rocket(s record.Stream) *engine.Partition {
 	return nil
 }
 
-// readLog reads the log, skipping the gaps that a repair has left (engine.Gap). It presents a gap as an empty section
-// whose Base is where the stream continues.
+// readLog reads the log, skipping the gaps (engine.Gap) that there are when it begins. It presents a gap as an empty
+// section whose Base is where the stream continues.
 func (r topicReader) readLog(
 	s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool,
 ) (uint64, error) {

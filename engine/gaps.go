@@ -26,6 +26,7 @@ const gapsTag = 7
 
 // Gap is the range of offsets from First up to but not including Next whose messages are lost: a repair has discarded
 // them, or they were given up with their tiered file. Readers skip them; any other missing message is damage.
+// Evicted messages may become a gap at any time, also during a read.
 type Gap struct{ First, Next uint64 }
 
 // gapTable has a []Gap for each record.Stream that has any. Only the stream's shard changes that, by replacing it.
