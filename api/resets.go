@@ -34,7 +34,7 @@ func resetEvent(resets []problem.Reset) []byte {
 	return appendReset(nil, reason, resets...)
 }
 
-// announceGaps tells an EventSource of the gaps that lie ahead of where its search by time has ended.
+// announceGaps tells an EventSource what a stream of a pattern passes.
 func (s *eventStream) announceGaps(resets []problem.Reset) {
 	if s.sse && len(resets) > 0 {
 		s.write(append(resetEvent(resets), '\n'))

@@ -54,8 +54,8 @@ func (sr *streamRead) caughtUp() {
 	}
 }
 
-// prepare takes the limits from x. If the stream does not begin where the client left off, resets say why. Gaps do not
-// change while a server runs, so those ahead are announced at once too.
+// prepare takes the limits from x. If the stream does not begin where the client left off, resets say why. A gap that
+// lies ahead is announced with the chunk that passes it, because more may come while the stream is open.
 func (sr *streamRead) prepare(x *exchange, pg *page.Page, id func([]byte) []byte, resets []problem.Reset) {
 	a := &x.args
 	sr.limitTo(x, pg.Source)
@@ -71,6 +71,14 @@ func (sr *streamRead) begin(s *eventStream) {
 	sr.stream = s
 	s.write([]byte(sr.opening))
 	sr.opening = ""
+}
+
+// announce tells an EventSource of the gaps that the next chunk passes. It must come before that, or a client could
+// resume beyond a gap that it was never told of. Without an id, it would make the libraries start over.
+func (sr *streamRead) announce(gaps []problem.Reset) {
+	if sr.stream.sse && len(gaps) > 0 {
+		sr.stream.write(sr.id(resetEvent(gaps)))
+	}
 }
 
 // watchKeys lets a stream that filters by key sleep through other messages. Any message may end a search by time, so

@@ -37,7 +37,7 @@ func (l *loop) follow(x *exchange, pg *page.Page, resets []problem.Reset) reply 
 	}
 	sub.subscription.Group = string(x.args.group)
 	id := func(b []byte) []byte { return sub.AppendEventID(b, sub.next) }
-	sub.prepare(x, pg, id, append(resets, l.skipped(pg, pg.End)...))
+	sub.prepare(x, pg, id, append(resets, l.skipped(pg, pg.First)...))
 	sub.next = sub.span(l, x, pg.Stream, pg.First, pg.End)
 	connLoop := x.conn.loop
 	if connLoop == l {
@@ -142,7 +142,7 @@ func (sub *subscriber) fail(err error) {
 func (sub *subscriber) newChunk(buf []byte, end uint64) *page.Page {
 	pg := &page.Page{
 		Source: sub.Source, First: sub.next, End: end, Since: sub.since, Bytes: streamChunkBytes,
-		Limit: sub.limit(streamChunkBytes), Restores: sub.stream.conn.loop.server.broker,
+		Reached: sub.next, Limit: sub.limit(streamChunkBytes), Restores: sub.stream.conn.loop.server.broker,
 	}
 	pg.Reset(buf)
 	return pg
@@ -173,11 +173,11 @@ func (sub *subscriber) sendOffLoop(l *loop, pg *page.Page, warm bool) {
 // send writes a chunk whose read ended with err.
 func (sub *subscriber) send(l *loop, pg *page.Page, err error, write func([]byte)) {
 	if sub.since != 0 && pg.Since == 0 {
-		sub.stream.announceGaps(l.skipped(pg, pg.End))
 		sub.endSearch()
 	}
 	switch err = sub.stream.conn.memory.check(pg.Count, err); {
 	case err == errNoMemory:
+		sub.announceGaps(l, pg)
 		sub.next = pg.Next
 		if !sub.stream.awaitMemory() {
 			sub.sendLarge(sub.newChunk(nil, sub.next+1), fmt.Sprint(sub.Style, sub.Headers), sub.fail,
@@ -188,8 +188,17 @@ func (sub *subscriber) send(l *loop, pg *page.Page, err error, write func([]byte
 	case pg.Next == sub.next:
 		sub.fail(l.server.broker.WhyMissing(sub.Stream, sub.next))
 	default:
+		sub.announceGaps(l, pg)
 		write(pg.Out)
 		sub.sent(l, pg.Next, pg.Count, pg.Payload)
+	}
+}
+
+// announceGaps leaves out those that a search by time passes, since the client has not asked for their messages.
+func (sub *subscriber) announceGaps(l *loop, pg *page.Page) {
+	if pg.Since == 0 && pg.Next > pg.Reached+uint64(pg.Count) {
+		sub.next = pg.Reached
+		sub.announce(l.skipped(pg, pg.Next))
 	}
 }
 

@@ -27,7 +27,7 @@ type topicSubscriber struct {
 func (l *loop) followTopic(x *exchange, m *merge, pg *page.Page) reply {
 	sub := &topicSubscriber{group: string(x.args.group), cursor: m.cursor()}
 	id := func(b []byte) []byte { return sub.cursor.AppendEventID(b) }
-	sub.prepare(x, pg, id, append(m.resets, m.skipped(l, func(i int) uint64 { return m.positions[i].end })...))
+	sub.prepare(x, pg, id, append(m.resets, m.skipped(l, func(i int) uint64 { return m.positions[i].first })...))
 	for i, p := range m.positions {
 		sub.cursor.Offsets[i] = sub.span(l, x, p.stream, p.first, p.end)
 	}
@@ -156,7 +156,7 @@ func (sub *topicSubscriber) takeDue(l *loop, t *engine.Topic) (parts []page.Part
 		if first < min(end, p.Floor()) {
 			return nil, l.server.broker.WhyMissing(p.Stream(), first)
 		}
-		if first = l.engine.SkipGaps(p.Stream(), first); first < end {
+		if first < end {
 			parts = append(parts, page.Part{Stream: p.Stream(), First: first, End: end})
 		}
 		sub.moveTo(l, p, first)
@@ -195,16 +195,17 @@ func (sub *topicSubscriber) send(l *loop, mp *topicRead, err error, write func([
 	}
 	var gaps []problem.Reset
 	for _, p := range mp.Parts {
-		if pg.Since != 0 {
-			gaps = l.server.broker.AppendSkipped(gaps, p.Stream, p.Found, 0, p.End)
-		}
+		gaps = l.server.broker.AppendSkipped(gaps, p.Stream, p.Found, 0, p.Next)
+		sub.cursor.Offsets[p.Stream.Partition] = p.Found
+	}
+	sub.announce(gaps)
+	for _, p := range mp.Parts {
 		sub.cursor.Offsets[p.Stream.Partition] = p.Next
 		sub.markDueAgain(l.server.broker, &p)
 		if p.Found < p.End {
 			sub.endSearch()
 		}
 	}
-	s.announceGaps(gaps)
 	if err == nil {
 		sub.behind += len(pg.Out)
 		write(pg.Out)

@@ -1,13 +1,20 @@
 package integration
 
 import (
+	"bufio"
+	"context"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
+	"ayder/aof"
+	"ayder/backup/objstore"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 )
@@ -73,4 +80,137 @@ func TestReadersPassAFileThatIsGivenUp(t *testing.T) {
 	rest("a pipeline", p.do("GET /broker/consume/copy/g/0?offset=0"))
 	p.has(p.command("", "topic move t moved --leave-behind"), "status 0")
 	rest("a move", p.do("GET /broker/consume/moved/g/0?offset=0"))
+}
+
+// slowStore holds up one download until released is closed.
+type slowStore struct {
+	objstore.Store
+	file     atomic.Pointer[string] // its base name; nil once it has begun
+	released chan struct{}
+}
+
+func (s *slowStore) GetRange(ctx context.Context, name string, off, n int64) ([]byte, int64, error) {
+	if file := s.file.Load(); file != nil && *file == filepath.Base(name) && s.file.CompareAndSwap(file, nil) {
+		select {
+		case <-s.released:
+		case <-ctx.Done():
+		}
+	}
+	return s.Store.GetRange(ctx, name, off, n)
+}
+
+// begin makes a request in the background. It yields the response, or a stream of events up to the line with a text.
+func (p patternTest) begin(request, eventsUntil string) <-chan string {
+	parts := append(strings.SplitN(request, " ", 3), "")
+	q, err := http.NewRequestWithContext(p.Context(), parts[0], "http://"+p.addr+parts[1], strings.NewReader(parts[2]))
+	testkit.Must(p, err)
+	q.Header, q.Close = http.Header{"Authorization": {"Bearer " + p.token}}, true
+	if eventsUntil != "" {
+		q.Header.Set("Accept", "text/event-stream")
+	}
+	answer := make(chan string, 1)
+	go func() {
+		resp, err := (&http.Client{Timeout: testkit.HangGuard}).Do(q)
+		if err != nil {
+			answer <- err.Error()
+			return
+		}
+		defer resp.Body.Close()
+		var got, line string
+		lines := bufio.NewReader(resp.Body)
+		for err == nil && (eventsUntil == "" || !strings.Contains(got, eventsUntil)) {
+			line, err = lines.ReadString('\n')
+			got += line
+		}
+		if err != nil && err != io.EOF {
+			got += err.Error()
+		}
+		answer <- got
+	}()
+	return answer
+}
+
+func TestReadersPassAGapThatComesWhileTheyWait(t *testing.T) {
+	testkit.Slow(t)
+	const all, rest = "msg-0 msg-1 msg-4 msg-5", "msg-2 msg-3 msg-4 msg-5"
+	const last = "msg-5"
+	type reader struct {
+		request, eventsUntil, want string
+		resets                     int
+	}
+	for name, c := range map[string]struct {
+		awaited, lost int // files
+		readers       []reader
+	}{
+		"for an earlier file": {0, 1, []reader{
+			{"GET /broker/consume/t/g/0?offset=0", last, all, 1},
+			{"GET /broker/consume/t/g/0?from_ts_ms=1", last, all, 1},
+			{"GET /broker/consume/t/g?offset=earliest", last, all, 1},
+			{"GET /broker/consume/t/g?from_ts_ms=1", last, all, 1},
+			{"GET /broker/consume?pattern=t*", last, all, 1},
+			{"GET /broker/consume/t/g/0?until=end", "", all, 0},
+			{"GET /broker/consume/t/g?until=end", "", all, 0},
+			{"POST /broker/sql SELECT v FROM t", "", all, 0},
+		}},
+		"for the lost file": {0, 0, []reader{
+			{"GET /broker/consume/t/g/0?offset=0", last, rest, 1},
+			{"GET /broker/consume/t/g/0?from_ts_ms=1", last, rest, 0},
+			{"GET /broker/consume/t/g?offset=earliest", last, rest, 1},
+			{"GET /broker/consume?pattern=t*", last, rest, 1},
+			{"GET /broker/consume/t/g/0?until=end", "", rest, 0},
+			{"GET /broker/consume/t/g/0?offset=0&limit=1&wait_ms=9000", "", "msg-2", 1},
+			{"GET /broker/consume/t/g?offset=earliest&limit=1", "", "msg-2", 1},
+			{"GET /broker/groups/m/poll?member=m&limit=1", "", "msg-2", 1},
+			{"POST /broker/queues/t/q/take?limit=1&wait_ms=9000", "", "msg-2", 0},
+			{"POST /broker/sql SELECT v FROM t", "", rest, 0},
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			files, err := objstore.Open(aof.OS(), objstore.Location{URL: dir})
+			testkit.Must(t, err)
+			store := &slowStore{Store: files, released: make(chan struct{})}
+			s := servertest.New(t, servertest.Options{Args: []string{"--tier-to", servertest.TierDir}})
+			s.SetTierStore(func() objstore.Store { return store })
+			s.Start()
+			p := patternTest{t, s.Addr, "dev"}
+			p.do(`POST /broker/topics {"name":"t","partitions":1}`, "!error")
+			paths := p.evictThree(s, dir)
+			p.do(`POST /broker/groups/m/join {"member":"m","topics":["t"],"session_ms":300000}`, "!error")
+			testkit.Must(t, os.Remove(paths[c.lost]))
+
+			store.file.Store(new(filepath.Base(paths[c.awaited])))
+			var answers []<-chan string
+			for i, r := range c.readers {
+				answers = append(answers, p.begin(r.request, r.eventsUntil))
+				testkit.Eventually(t, r.request+" waits", func() bool {
+					return s.TierReader().Stats().Waiting > i && store.file.Load() == nil
+				})
+			}
+			p.do("POST /broker/sql CREATE PIPELINE p INTO copy AS SELECT v FROM t", "!error")
+			testkit.Eventually(t, "the pipeline waits", func() bool {
+				return s.TierReader().Stats().Waiting > len(answers)
+			})
+			p.has(p.command("", "topic tier t --give-up "+paths[c.lost]), "status 0")
+			close(store.released)
+
+			reset := fmt.Sprintf(`"reason":"repaired","from":%d,"to":%d`, 2*c.lost, 2*c.lost+2)
+			for i, r := range c.readers {
+				got := <-answers[i]
+				before, _, _ := strings.Cut(got, fmt.Sprint("msg-", 2*c.lost+2))
+				if strings.Join(twinValue.FindAllString(got, -1), " ") != r.want || strings.Contains(got, "error") ||
+					strings.Count(got, reset) != r.resets {
+					t.Errorf("%s: %s", r.request, got)
+				} else if r.eventsUntil != "" && r.resets > 0 {
+					p.has(before, reset)
+					if !strings.Contains(r.request, "pattern") {
+						p.has(before, reset+"}]}\nid:") // or the libraries would start over
+					}
+				}
+			}
+			p.await("GET /broker/consume/copy/g/0?offset=0", last)
+			p.do("GET /admin/problems", "!tier_damage")
+		})
+	}
 }
