@@ -59,7 +59,7 @@ func (s *Service) GiveUp(c *broker.Call, t *engine.Topic, name string) (Loss, er
 		left.runner, left.source = r, r.files()
 		return r.inTurnOf(m, func(own *topic, m *engine.Manifest) error {
 			left.manifest = m
-			if err := left.giveUp(t); err != nil {
+			if err := left.giveUp(c, t); err != nil {
 				return err
 			}
 			s.options.Logger.Info("replaced a lost file in the tier store", "topic", m.Name, "file", f.Name,
@@ -105,8 +105,9 @@ type remains struct {
 
 func (r *remains) path() string { return pathOf(r.manifest, r.entry.Name) }
 
-// giveUp asks whose store this is before and after it reads: a file that is not in another one is not lost.
-func (r *remains) giveUp(t *engine.Topic) error {
+// giveUp asks whose store this is before and after it reads: a file that is not in another one is not lost. The gaps
+// are the client's write, for the audit log.
+func (r *remains) giveUp(c *broker.Call, t *engine.Topic) error {
 	if err := r.own(); err != nil {
 		return err
 	}
@@ -117,7 +118,6 @@ func (r *remains) giveUp(t *engine.Topic) error {
 	if err != nil {
 		return err
 	}
-	c := r.call
 	err = c.GiveUp(t, r.lost, "topic", t.Name(), "file", r.entry.Name, "messages", r.loss.Messages,
 		"offsets", r.loss.OffsetsText())
 	if err == nil {
@@ -126,7 +126,8 @@ func (r *remains) giveUp(t *engine.Topic) error {
 	if err != nil {
 		return err
 	}
-	if err := r.replace(data); err != nil {
+	c.YieldTurn(func() { err = r.replace(data) }) // the write has taken the turn back
+	if err != nil {
 		return problem.TierUnavailable.With("its messages are given up, but the file counts as lost until this "+
 			"call is repeated: %v", err)
 	}

@@ -389,7 +389,7 @@ func (t *tiering) aboutToErase(n *node, body string) (erased func(complete bool)
 
 // checkEnd wants the bucket to hold what the topics retain, once, and nothing else that a server can know of.
 func (t *tiering) checkEnd() error {
-	if t.bucket.underWay > 0 {
+	if !within(time.Second, func() bool { return t.bucket.underWay == 0 }) { // a retry may meet each step of the scrub
 		return errors.New("a request to the bucket is on its way")
 	}
 	known, err := t.survey()
