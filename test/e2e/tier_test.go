@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -208,15 +209,16 @@ func TestTieringGoesOnAfterACut(t *testing.T) {
 	testkit.Must(t, w.server.CheckData())
 }
 
-// The store lists nothing, takes a file, and never responds. The stop's timeout is far beyond the test's.
+// The store keeps claims, takes a file, and never responds. The stop's timeout is far beyond the test's.
 func TestAFrozenStoreHoldsUpNoWriteAndNoStop(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
 	eachBackend(t, func(t *testing.T, o proc.Options) {
 		var puts, givenUp atomic.Int64
+		var claims sync.Map
 		s3 := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if r.Method != http.MethodPut {
-				fmt.Fprint(w, "<ListBucketResult><IsTruncated>false</IsTruncated></ListBucketResult>")
+			if !strings.HasSuffix(r.URL.Path, ".parquet") {
+				serveClaims(&claims, w, r)
 				return
 			}
 			_, _ = io.Copy(io.Discard, r.Body) // only then does the server notice a closed connection
@@ -252,4 +254,28 @@ func TestAFrozenStoreHoldsUpNoWriteAndNoStop(t *testing.T) {
 			return nil
 		})
 	})
+}
+
+// serveClaims is a bucket "logs" that never deletes.
+func serveClaims(claims *sync.Map, w http.ResponseWriter, r *http.Request) {
+	key, answer := strings.TrimPrefix(r.URL.Path, "/logs/"), ""
+	w.Header().Set("ETag", `"0"`)
+	switch claim, found := claims.Load(key); {
+	case r.Method == http.MethodPut:
+		body, _ := io.ReadAll(r.Body)
+		claims.Store(key, string(body))
+	case key == "":
+		for name := range claims.Range {
+			if strings.HasPrefix(name.(string), r.URL.Query().Get("prefix")) {
+				answer += fmt.Sprintf("<Contents><Key>%s</Key></Contents>", name)
+			}
+		}
+		answer = "<ListBucketResult>" + answer + "</ListBucketResult>"
+	case found:
+		answer = claim.(string)
+	default:
+		w.WriteHeader(http.StatusNotFound)
+		answer = "<Error><Code>NoSuchKey</Code></Error>"
+	}
+	_, _ = io.WriteString(w, answer)
 }

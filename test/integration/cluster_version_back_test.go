@@ -56,6 +56,7 @@ func TestTheClusterVersionDoesNotRiseOverANodeThatHasGoneBack(t *testing.T) {
 	first, last := c.Nodes[0], c.Nodes[2]
 	c.restartAs(nextVersion, c.Nodes[:2]...)
 	c.Lead(first)
+	c.awaitVersion(raftlog.NewestVersion, c.Nodes...) // a new cluster begins with the oldest
 	u.FillTopic("a")
 	c.beginAs(nextVersion, last)
 	time.Sleep(3 * time.Second) // the leader hears that all speak the next version
