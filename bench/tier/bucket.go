@@ -19,7 +19,7 @@ import (
 type bucket struct {
 	latency     atomic.Int64 // of each request, as a time.Duration
 	frozen      sync.RWMutex // while it is locked, requests wait
-	reads, sent atomic.Int64 // requests for objects, and their bytes
+	reads, sent atomic.Int64 // requests for files, and their bytes
 	line        line
 
 	mu      sync.Mutex
@@ -32,7 +32,8 @@ func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if _, err := io.ReadFull(r.Body, body); err != nil {
 		return
 	}
-	if r.Method == http.MethodGet && key != "" {
+	isFile := strings.HasSuffix(key, ".parquet") // and no claim
+	if r.Method == http.MethodGet && isFile {
 		b.reads.Add(1)
 	}
 	b.frozen.RLock()
@@ -40,7 +41,11 @@ func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	b.frozen.RUnlock()
 	time.Sleep(latency)
 	if data := b.answer(w, r, key, body); data != nil {
-		http.ServeContent(countingWriter{w, b}, r, key, time.Time{}, bytes.NewReader(data))
+		w.Header().Set("ETag", `"0"`)
+		if isFile {
+			w = countingWriter{w, b}
+		}
+		http.ServeContent(w, r, key, time.Time{}, bytes.NewReader(data))
 	}
 }
 
