@@ -256,9 +256,9 @@ func TestAFrozenStoreHoldsUpNoWriteAndNoStop(t *testing.T) {
 	})
 }
 
-// serveClaims is a bucket "logs" that never deletes.
+// serveClaims is a bucket that never deletes.
 func serveClaims(claims *sync.Map, w http.ResponseWriter, r *http.Request) {
-	key, answer := strings.TrimPrefix(r.URL.Path, "/logs/"), ""
+	key, answer := strings.TrimPrefix(r.URL.Path, "/"+proc.S3Bucket+"/"), ""
 	w.Header().Set("ETag", `"0"`)
 	switch claim, found := claims.Load(key); {
 	case r.Method == http.MethodPut:
