@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/backup/archive/archivetest"
 	"ayder/backup/objstore"
 	"ayder/broker"
 	"ayder/engine"
@@ -99,12 +100,7 @@ func (b *bucket) Get(ctx context.Context, name string) (data []byte, _ error) {
 }
 
 func (b *bucket) GetRange(ctx context.Context, name string, off, n int64) ([]byte, int64, error) {
-	data, err := b.Get(ctx, name)
-	size := int64(len(data))
-	if off < 0 {
-		off = max(size-n, 0)
-	}
-	return data[min(off, size):min(off+n, size)], size, err
+	return archivetest.RangeOf(ctx, b.Get, name, off, n)
 }
 
 func (b *bucket) Delete(ctx context.Context, name string) error {
