@@ -215,7 +215,7 @@ func (p *Partition) restoreGroups(d *codec.Reader, groups uint32) error {
 			return fmt.Errorf("group %q at offset %d is impossible", name, offset)
 		}
 		before = string(name)
-		p.group(name).commit(offset)
+		p.commit(p.group(name), offset)
 		p.countReader(name, 1)
 	}
 	return nil

@@ -100,7 +100,7 @@ type Engine struct {
 	kv      [KVBuckets]kvBucket
 	streams Streams
 
-	indexMemory, offsetMemory, producerMemory topicTally
+	indexMemory, offsetMemory, producerMemory, writerMemory topicTally
 
 	compressedUsed atomic.Bool // see CompressedInUse
 }

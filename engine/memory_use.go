@@ -2,18 +2,26 @@ package engine
 
 import "sync"
 
-// The estimates here say what holds a server's memory. They come from counts that change with the state, so any
-// goroutine may ask at any time, and nothing is walked. No decision depends on them.
+// The estimates here say what holds a server's memory, and their sum decides when it is full. So they include every
+// text whose length a client chooses. They come from counts that change with the state, so any goroutine may ask at any
+// time, and nothing is walked. Applying a frame never depends on them.
 
 // What one of each takes besides its names, with its place in maps and lists.
 const (
-	topicBytes        = 230
+	topicBytes        = 340
 	partitionBytes    = 150
 	indexBytes        = 112
 	markBytes         = 30
+	delaySpanBytes    = 40
+	ownPolicyBytes    = 40
+	writerBytes       = 70
+	writerTableBytes  = 200
+	textBytes         = 24 // in a list
 	offsetBytes       = 190
 	producerHeldBytes = 120
-	streamBytes       = 150
+	streamBytes       = 140
+	forkBytes         = 56
+	streamWriterBytes = 48
 	appendBytes       = 9
 	membershipBytes   = 300
 	memberBytes       = 250 // with its session on the leader
@@ -22,6 +30,8 @@ const (
 	kafkaGroupBytes   = 300
 	kafkaMemberBytes  = 300
 	schemaBytes       = 200
+	subjectBytes      = 90
+	versionBytes      = 14
 	definitionBytes   = 150
 	tierRuleBytes     = 48
 	manifestBytes     = 256
@@ -59,14 +69,16 @@ func (m *Manifest) memoryBytes() int64 {
 
 // countIndex is called when the partition's sparse index may have changed.
 func (p *Partition) countIndex() {
-	if l, size := p.index, indexBytes+len(p.index.marks)*markBytes; size != l.counted {
+	l := p.index
+	if size := indexBytes + len(l.marks)*markBytes + len(l.delays)*delaySpanBytes; size != l.counted {
 		p.owner.engine.indexMemory.add(p, size-l.counted)
 		l.counted = size
 	}
 }
 
 func (t *Topic) memoryBytes() int64 {
-	size := topicBytes + len(t.spec.Name) + len(t.partitions)*partitionBytes
+	size := topicBytes + len(t.spec.Name) + len(t.partitions)*partitionBytes +
+		len(t.spec.Configs) + len(t.owner) + len(t.own)*ownPolicyBytes
 	if t.tier != nil {
 		size += tierRuleBytes
 	}
@@ -86,9 +98,19 @@ func (k *kvBucket) noteMemory() { k.memory.Store(int64(k.tree.Bytes())) }
 // StreamBytes is for durable streams and the index of their appends.
 func (e *Engine) StreamBytes() int64 { return e.streams.memory.Load() }
 
-func (st *Streams) noteMemory() {
-	t := &st.table
-	st.memory.Store(int64(t.paths.Bytes()+t.count*streamBytes) + int64(t.appends)*appendBytes)
+func (st *Streams) noteMemory() { st.memory.Store(int64(st.table.paths.Bytes()) + st.table.bytes) }
+
+// recount is called when a stream of the table may have changed its size.
+func (t *streamTable) recount(s *DurableStream) {
+	size := streamBytes + len(s.ContentType()) + int(s.appends.len())*appendBytes
+	if s.fork != nil {
+		size += forkBytes + len(s.fork.source)
+	}
+	if w := s.writers; w != nil {
+		size += (1+len(w.producers))*streamWriterBytes + len(w.seq) + w.idBytes
+	}
+	t.bytes += int64(size - s.counted)
+	s.counted = size
 }
 
 // GroupBytes is for the offsets and the members of consumer groups, of either protocol.
@@ -96,9 +118,32 @@ func (e *Engine) GroupBytes() int64 {
 	return e.offsetMemory.sum() + e.memberships.memory.Load() + e.kafkaGroups.memory.Load()
 }
 
+// setMetadata replaces what a group has committed with its offset.
+func (p *Partition) setMetadata(g *group, metadata string) {
+	p.owner.engine.offsetMemory.add(p, len(metadata)-len(g.metadata))
+	g.metadata = metadata
+}
+
 func (m *Membership) memoryBytes() int64 {
-	return int64(membershipBytes + len(m.name) + len(m.members)*memberBytes + m.size()*assignedBytes +
-		len(m.topics)*sharedTopicBytes)
+	size := membershipBytes + len(m.name) + m.size()*assignedBytes
+	for i := range m.members {
+		a := &m.members[i]
+		size += memberBytes + len(a.ID) + len(a.Principal) + textsBytes(a.Topics)
+		if a.Pattern != nil {
+			size += len(a.Pattern.Glob) + textsBytes(a.Pattern.Within)
+		}
+	}
+	for i := range m.topics {
+		size += sharedTopicBytes + len(m.topics[i].name)
+	}
+	return int64(size)
+}
+
+func textsBytes(texts []string) (size int) {
+	for _, text := range texts {
+		size += textBytes + len(text)
+	}
+	return size
 }
 
 func kafkaGroupsBytes(groups []*KafkaGroup) int64 {
@@ -106,13 +151,23 @@ func kafkaGroupsBytes(groups []*KafkaGroup) int64 {
 	for _, g := range groups {
 		size += kafkaGroupBytes + len(g.Name)
 		for _, m := range g.Members {
-			size += kafkaMemberBytes + len(m.ID) + len(m.ClientID) + len(m.Assignment)
+			size += kafkaMemberBytes + len(m.ID) + len(m.ClientID) + len(m.Assignment) + textsBytes(m.Topics)
 			for _, p := range m.Protocols {
-				size += len(p.Metadata)
+				size += len(p.Name) + len(p.Metadata)
 			}
 		}
 	}
 	return int64(size)
+}
+
+// WriterBytes is for the positions of writers, among which are links, edges and the losses of groups.
+func (e *Engine) WriterBytes() int64 { return e.writerMemory.sum() }
+
+func (w Writer) memoryBytes() int {
+	if w.Position == "" {
+		return 0
+	}
+	return writerBytes + len(w.Name) + len(w.Position)
 }
 
 // ProducerBytes is for what partitions remember of Kafka's idempotent producers.
@@ -122,8 +177,12 @@ func (p *Partition) countProducers(more int) {
 	p.owner.engine.producerMemory.add(p, more*producerHeldBytes)
 }
 
-// SchemaBytes is for the registered schemas, without their compiled forms.
+// SchemaBytes is for the registered schemas and their subjects, without the compiled forms.
 func (e *Engine) SchemaBytes() int64 { return e.schemas.memory.Load() }
+
+func (e *Engine) countSubject(s *Subject, sign int) {
+	e.schemas.memory.Add(int64(sign * (subjectBytes + len(s.Name) + len(s.Versions)*versionBytes)))
+}
 
 // PipelineStateBytes is for the definitions of pipelines, their positions, and states from before journals.
 func (e *Engine) PipelineStateBytes() int64 {
@@ -159,6 +218,7 @@ func (e *Engine) dropTallies(t *Topic) {
 	e.indexMemory.drop(t)
 	e.offsetMemory.drop(t)
 	e.producerMemory.drop(t)
+	e.writerMemory.drop(t)
 }
 
 func (y *topicTally) drop(t *Topic) {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"crypto/md5"
 	"fmt"
 	"runtime"
 	"strings"
@@ -24,6 +25,7 @@ func TestEstimatesAreNearTheHeap(t *testing.T) {
 		return
 	}
 	long := strings.Repeat("x", 500)
+	scattered := func(name string) string { return fmt.Sprintf("%x", md5.Sum([]byte(name))) }
 	stream := func(w *world, path string) {
 		shard, b := w.streamShard()
 		write := &StreamWrite{Path: []byte(path), Data: pathS, ContentType: "a/b", NowMs: w.now}
@@ -59,6 +61,59 @@ func TestEstimatesAreNearTheHeap(t *testing.T) {
 		}},
 		{"keys of one prefix", 5000, (*Engine).KVBytes, func(w *world, name string, _ int) {
 			w.kvPut("ns", long+name, "v", KVOptions{})
+		}},
+		{"random keys", 20_000, (*Engine).KVBytes, func(w *world, name string, _ int) {
+			w.kvPut("ns", scattered(name), "v", KVOptions{})
+		}},
+		{"sorted keys", 20_000, (*Engine).KVBytes, func(w *world, name string, i int) {
+			w.kvPut("ns", fmt.Sprintf("%06d%s", i, scattered(name)), "v", KVOptions{})
+		}},
+		{"long random keys", 3000, (*Engine).KVBytes, func(w *world, name string, _ int) {
+			w.kvPut("ns", scattered(name)+long+long[:400], "v", KVOptions{})
+		}},
+		{"deleted keys", 5000, (*Engine).KVBytes, func(w *world, name string, _ int) {
+			w.kvPut("ns", scattered(name), "v", KVOptions{})
+			w.kvDelete("ns", scattered(name), KVOptions{})
+		}},
+		{"forgotten keys", 40_000, (*Engine).KVBytes, func(w *world, name string, i int) {
+			w.kvPut("ns", scattered(name)+long, "v", KVOptions{})
+			if i < 39_999 {
+				return
+			}
+			for i := range 28_000 {
+				w.kvDelete("ns", scattered(fmt.Sprint("name-", i))+long, KVOptions{})
+			}
+			w.commit()
+			shard, bucket := w.kvShard("ns")
+			shard.KV().Forget(w.open[shard.number], bucket)
+		}},
+		{"idempotency keys", 20_000, (*Engine).IdempotencyKeyBytes, func(w *world, name string, _ int) {
+			w.produce(partitionT(w.e), "v", name)
+		}},
+		{"configs", 500, (*Engine).TopicBytes, func(w *world, name string, _ int) {
+			w.e.Shard(0).Catalogue().SetConfigs(w.open[0], w.topic(name, 1).id, Configs("a="+long+"\n"))
+		}},
+		{"metadata", 2000, (*Engine).GroupBytes, func(w *world, name string, _ int) {
+			testkit.Must(t, w.e.Shard(0).Offsets().CommitWith(w.open[0], partitionT(w.e), []byte(name), 0, long))
+		}},
+		{"writers", 3000, (*Engine).WriterBytes, func(w *world, name string, _ int) {
+			partitionT(w.e).MoveWriter(w.open[0], name, "1")
+		}},
+		{"long positions", 1000, (*Engine).WriterBytes, func(w *world, name string, _ int) {
+			partitionT(w.e).MoveWriter(w.open[0], name, long)
+		}},
+		{"subjects", 1000, (*Engine).SchemaBytes, func(w *world, name string, _ int) {
+			_, err := w.e.Shard(0).Subjects().Put(w.opener(), &Subject{Name: name + long[:200], Compatibility: "NONE"})
+			testkit.Must(t, err)
+		}},
+		{"streams' producers", 3000, (*Engine).StreamBytes, func(w *world, name string, i int) {
+			path := fmt.Sprint("s", i/100)
+			stream(w, path)
+			shard, b := w.streamShard()
+			shard.Streams().Append(b, &StreamWrite{
+				Path: []byte(path), Data: pathS, ContentType: "a/b", NowMs: w.now,
+				Producer: StreamProducer{ID: []byte(name + long[:200])},
+			})
 		}},
 		{"streams", 3000, (*Engine).StreamBytes, func(w *world, name string, _ int) { stream(w, name) }},
 		{"appends", 30_000, (*Engine).StreamBytes, func(w *world, _ string, _ int) { stream(w, "s") }},
@@ -98,7 +153,7 @@ func TestEstimatesAreNearTheHeap(t *testing.T) {
 			heap, estimate := measure(checkpoint, after)
 			heap, estimate = heap-emptyHeap, estimate-emptyEstimate
 			t.Logf("%s after frame %d: %d bytes, estimated %d", row.name, after, heap, estimate)
-			if estimate < heap*2/3 || estimate > heap*5/3 {
+			if estimate < heap*5/6 || estimate > heap*5/3 {
 				t.Errorf("the estimate of %s is far off", row.name)
 			}
 		}

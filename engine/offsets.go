@@ -122,11 +122,11 @@ func (o *Offsets) dropDeleted() {
 }
 
 // commit applies a commit; one that would go backward is without effect.
-func (g *group) commit(offset uint64) {
+func (p *Partition) commit(g *group, offset uint64) {
 	if !g.applied || offset > g.committed {
 		g.applied = true
 		g.committed = offset
-		g.metadata = ""
+		p.setMetadata(g, "")
 	}
 	if g.batch != nil && g.pending <= offset {
 		g.pending, g.batch = 0, nil
@@ -144,7 +144,7 @@ func (p *Partition) applyCommit(sec section) error {
 	if !g.applied || sec.Base > g.committed {
 		p.beforeOffset(g, &sec)
 	}
-	g.commit(sec.Base)
+	p.commit(g, sec.Base)
 	if g.batch == nil {
 		delete(p.owner.offsets.pending, g)
 	}
@@ -214,7 +214,7 @@ func (p *Partition) applyReset(sec section) error {
 	p.beforeOffset(g, &sec)
 	g.applied = true
 	g.committed = sec.Base
-	g.metadata = ""
+	p.setMetadata(g, "")
 	return nil
 }
 
@@ -236,7 +236,7 @@ func (p *Partition) applyDelete(sec section) error {
 	default:
 		g.applied = false
 		g.committed = 0
-		g.metadata = ""
+		p.setMetadata(g, "")
 		c := p.owner.offsets.pending[g]
 		c.name = string(sec.Body)
 		p.owner.offsets.pending[g] = c

@@ -55,7 +55,7 @@ func (p *Partition) applyMetadata(sec section) error {
 	if err := p.applyReset(sec); err != nil {
 		return err
 	}
-	p.group(sec.Body).metadata = string(d.Rest())
+	p.setMetadata(p.group(sec.Body), string(d.Rest()))
 	return nil
 }
 
@@ -83,7 +83,7 @@ func restoreMetadata(e *Engine, d *codec.Reader) error {
 		case d.Failed():
 			return errShort
 		case p != nil && p.HasGroup(name):
-			p.group(name).metadata = string(metadata)
+			p.setMetadata(p.group(name), string(metadata))
 		case !e.catalogue.deleted(stream.Topic):
 			return fmt.Errorf("metadata of group %q, which has no offset in %v", name, stream)
 		}

@@ -111,6 +111,6 @@ func (p *Partition) group(name []byte) *group {
 
 // dropGroup forgets a group that the partition has.
 func (p *Partition) dropGroup(name string) {
+	p.owner.engine.offsetMemory.add(p, -offsetBytes-len(name)-len(p.groups[name].metadata))
 	delete(p.groups, name)
-	p.owner.engine.offsetMemory.add(p, -offsetBytes-len(name))
 }

@@ -68,6 +68,7 @@ type DurableStream struct {
 	forks            uint32
 	contentType      unique.Handle[string]
 	epoch            uint64 // see streamTable
+	counted          int    // its part of streamTable.bytes
 	fork             *streamFork
 	writers          *streamWriters
 	appends          appendIndex // its own

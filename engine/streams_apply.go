@@ -12,6 +12,7 @@ import (
 type streamWriters struct {
 	seq       string          // the last writer's sequence
 	producers []producerEntry // the one that wrote last is last
+	idBytes   int             // of all producers
 }
 
 type producerEntry struct {
@@ -38,7 +39,9 @@ func (w *streamWriters) note(p *StreamProducer) {
 		w.producers = slices.Delete(w.producers, i, i+1)
 	} else {
 		id = string(p.ID)
+		w.idBytes += len(id)
 		if len(w.producers) >= StreamProducersMax {
+			w.idBytes -= len(w.producers[0].id)
 			w.producers = slices.Delete(w.producers, 0, 1)
 		}
 	}
@@ -239,10 +242,11 @@ func (e *Engine) changeStreams(sec section, fit func(*streamChange)) error {
 		}
 		if len(c.data) > 0 {
 			s.appends.add(st.next)
-			st.table.appends++
 		}
 		if c.op == streamDelete {
 			e.freed.Add(1) // its size is not known; this tells the log to look
+		} else {
+			st.table.recount(s)
 		}
 	}
 	if it.Err() != nil || st.next != end {

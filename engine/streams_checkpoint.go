@@ -169,6 +169,7 @@ func readWriters(d *codec.Reader) *streamWriters {
 	for n := d.Uvarint(); n > 0 && !d.Failed(); n-- {
 		id := string(readText(d, StreamTextBytesMax))
 		w.producers = append(w.producers, producerEntry{id, d.Uvarint(), d.Uvarint()})
+		w.idBytes += len(id)
 	}
 	return w
 }

@@ -26,7 +26,7 @@ type streamTable struct {
 	free   []uint64 // slots
 	count  int
 
-	appends uint64 // of all streams
+	bytes int64 // of all streams, without the tree
 }
 
 type streamChunk struct {
@@ -77,6 +77,7 @@ func (t *streamTable) edit(path []byte) *DurableStream {
 func (t *streamTable) put(path []byte, s *DurableStream) {
 	if it := t.paths.Get(path); it != nil {
 		t.paths.Put(path, s.item(it.Offset))
+		t.recount(s)
 	} else {
 		t.paths.Put(path, s.item(t.place(s)))
 	}
@@ -100,14 +101,14 @@ func (t *streamTable) place(s *DurableStream) uint64 {
 	s.epoch = t.paths.Epoch()
 	t.set(slot, s)
 	t.count++
-	t.appends += s.appends.len()
+	t.recount(s)
 	return slot
 }
 
 func (t *streamTable) remove(path []byte) {
 	slot := t.paths.Get(path).Offset
 	t.paths.Remove(path)
-	t.appends -= t.at(slot).appends.len()
+	t.bytes -= int64(t.at(slot).counted)
 	t.set(slot, nil)
 	t.free = append(t.free, slot)
 	t.count--
@@ -163,7 +164,7 @@ func (t *streamTable) offsets(work *longWork) (all []uint64, expiring uint64) {
 func (s *DurableStream) clone() *DurableStream {
 	c := *s
 	if s.writers != nil {
-		c.writers = &streamWriters{s.writers.seq, slices.Clone(s.writers.producers)}
+		c.writers = &streamWriters{s.writers.seq, slices.Clone(s.writers.producers), s.writers.idBytes}
 	}
 	return &c
 }

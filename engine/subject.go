@@ -149,10 +149,13 @@ func (e *Engine) applySubject(sec section) error {
 	to, with := from, []*Subject{s}
 	if found {
 		r.versions -= len(all[from].Versions)
+		e.countSubject(all[from], -1)
 		to++
 	}
 	if len(s.Versions) == 0 && s.Compatibility == "" {
 		with = nil
+	} else {
+		e.countSubject(s, 1)
 	}
 	r.list.Store(new(slices.Concat(all[:from], with, all[to:])))
 	r.versions += len(s.Versions)
@@ -193,6 +196,7 @@ func restoreSubjects(e *Engine, d *codec.Reader) error {
 		s := readSubject(d)
 		d.Require(s.hasSchemasIn(e) && (len(list) == 0 || list[len(list)-1].Name < s.Name))
 		list = append(list, s)
+		e.countSubject(s, 1)
 		r.versions += len(s.Versions)
 	}
 	if d.Failed() {

@@ -55,6 +55,7 @@ func (p *Partition) writerTable() *writerTable {
 	}
 	if s.writers[p] == nil {
 		s.writers[p] = &writerTable{moves: map[string]pendingMove{}}
+		s.engine.writerMemory.add(p, writerTableBytes)
 	}
 	return s.writers[p]
 }
@@ -136,6 +137,7 @@ func (p *Partition) applyWriter(sec section) error {
 
 func (p *Partition) putWriter(w Writer) {
 	t := p.writerTable()
+	p.owner.engine.writerMemory.add(p, w.memoryBytes()-t.list.get(w.Name, "").memoryBytes())
 	added := t.list.put(w)
 	if !w.isOfLosses() && !strings.HasPrefix(w.Name, EdgeWriter) {
 		t.counted += added

@@ -64,7 +64,7 @@ func (cl *cluster) start(st *store, b *broker.Broker, backend string) error {
 		Apply: cl.apply, Leading: cl.leading, Fatal: cl.o.Fatal, Restart: cl.o.Restart,
 		LeaderChanged: b.LeaderChanged, HandingOver: b.SubmitOpen, ReadersWait: b.ReadersWait,
 		UnusedGroups: b.UnusedGroups, Relayed: cl.relayed, Logger: cl.o.Logger, Slow: st.slow,
-		Memory: c.Budget(), MemoryFull: cl.o.MemoryFull, HolesFrom: st.engine.HolesFrom,
+		Memory: c.Budget(), MemoryFull: st.memory.full, HolesFrom: st.engine.HolesFrom,
 		KeyBytes:      uint64(st.engine.Config().IdemBytesMax),
 		OnKeyBytes:    func(bytes uint64) { st.engine.LimitIdempotencyKeyBytes(int64(bytes)) },
 		CheckpointAt:  st.Checkpoint,

@@ -129,6 +129,7 @@ func volumeBytes(fsys aof.FS, dir string) int64 {
 func logSizes(c *config.Config, logger *slog.Logger) {
 	size := units.FormatSize
 	logger.Info("sizes", "memory", size(c.MemoryLimit>>20<<20), "heap", size(c.HeapBytes()),
+		"stored", size(c.StoredBytes()),
 		"segment", size(c.SegmentBytes), "tail", size(c.TailBytes), "body", size(c.BodyBytesMax),
 		"uploads", size(c.UploadBytes), "rocket", size(c.RocketBytes), "idempotency_keys", c.IdempotencyKeys,
 		"idempotency_bytes", size(c.IdempotencyBytes), "conns", c.ConnsMax)

@@ -12,16 +12,18 @@ import (
 // memoryKind is one kind of thing that holds a node's heap.
 type memoryKind struct {
 	label  string // in ayder_memory_held_bytes
-	noun   string
-	advice string // how to make it less
+	noun   string // of a stored kind, in a refusal
+	advice string // how to make that less
 
 	// bytes estimates it from counts. Loops call it, so it must neither block nor walk any state.
 	bytes func(*Server) int64
 	local bool // it says nothing about another node
 }
 
-// memoryKinds are all but otherMemory. To add one, add a row here, and to the table in docs/reference/memory.md.
-var memoryKinds = []memoryKind{
+// storedKinds are what clients have stored, which decides whether memory is full. Whatever a write adds after asking
+// Broker.MayGrow must be counted by one of them, or it could grow until the server is killed. Each kind, here and
+// below, has a row in docs/reference/memory.md.
+var storedKinds = []memoryKind{
 	{
 		label: "keys", noun: "keys of the key-value store", advice: "delete keys, or let them expire",
 		bytes: func(s *Server) int64 { return s.store.engine.KVBytes() },
@@ -60,6 +62,10 @@ var memoryKinds = []memoryKind{
 		bytes: func(s *Server) int64 { return s.store.engine.GroupBytes() },
 	},
 	{
+		label: "writers", noun: "writers' positions", advice: "delete the positions of writers that are gone",
+		bytes: func(s *Server) int64 { return s.store.engine.WriterBytes() },
+	},
+	{
 		label: "producers", noun: "Kafka producers", advice: "have programs keep a producer instead of making new ones",
 		bytes: func(s *Server) int64 { return s.store.engine.ProducerBytes() },
 	},
@@ -71,36 +77,16 @@ var memoryKinds = []memoryKind{
 		label: "schemas", noun: "schemas", advice: "register no more schemas, which are kept for ever",
 		bytes: func(s *Server) int64 { return s.store.engine.SchemaBytes() },
 	},
-	{
-		label: "backup", noun: "the continuous backup's list of objects", advice: "keep fewer messages",
-		bytes: func(s *Server) int64 { return s.store.archiveMemory() }, local: true,
-	},
-	{
-		label: "tiering", noun: "the upload of tiered topics", advice: "tier fewer topics",
-		bytes: func(s *Server) int64 { return s.store.tiers.MemoryBytes() }, local: true,
-	},
-	{
-		label: "tier_cache", noun: "evicted messages that are being read", advice: "let replays finish",
-		bytes: func(s *Server) int64 { return s.store.remote.MemoryBytes() }, local: true,
-	},
-	{
-		label: "batches", noun: "decompressed batches", advice: "have producers send smaller batches",
-		bytes: func(s *Server) int64 { return int64(s.store.log.Expanded().Bytes) }, local: true,
-	},
-	{
-		label: "stripes", noun: "decompressed parts of old segments", advice: "let followers and backups catch up",
-		bytes: func(s *Server) int64 { return s.store.log.StripeBytes() }, local: true,
-	},
-	{
-		label: "connections", noun: "connections", advice: "close idle connections, or lower --conns",
-		bytes: func(s *Server) int64 { return int64(s.listener.Conns()) * connBytes }, local: true,
-	},
 }
 
-// otherMemory is what the process holds beyond the estimates.
-var otherMemory = memoryKind{
-	label: "other", noun: "other things (such as buffers, requests and the log's indexes)", local: true,
-	advice: "see what the other things are (/debug/pprof/heap)",
+// workingKinds are what the server holds for its own work. Each has its own bound, and no refusal would shrink it.
+var workingKinds = []memoryKind{
+	{label: "backup", bytes: func(s *Server) int64 { return s.store.archiveMemory() }},
+	{label: "tiering", bytes: func(s *Server) int64 { return s.store.tiers.MemoryBytes() }},
+	{label: "tier_cache", bytes: func(s *Server) int64 { return s.store.remote.MemoryBytes() }},
+	{label: "batches", bytes: func(s *Server) int64 { return int64(s.store.log.Expanded().Bytes) }},
+	{label: "stripes", bytes: func(s *Server) int64 { return s.store.log.StripeBytes() }},
+	{label: "connections", bytes: func(s *Server) int64 { return int64(s.listener.Conns()) * connBytes }},
 }
 
 const (
@@ -115,15 +101,33 @@ type memoryPart struct {
 	size int64
 }
 
-// memoryUse is what holds a node's heap, the largest kind first.
+// memoryUse is what clients have stored, the largest kind first.
 type memoryUse []memoryPart
 
-// memoryUse does not block.
-func (s *Server) memoryUse() (use memoryUse) {
-	for i := range memoryKinds {
-		use = append(use, memoryPart{&memoryKinds[i], memoryKinds[i].bytes(s)})
+// storedBytes neither blocks nor allocates.
+func (s *Server) storedBytes() (size int64) {
+	for i := range storedKinds {
+		size += storedKinds[i].bytes(s)
 	}
-	return use.completed(s.o.MemoryHeld(), s.o.MemoryFull())
+	return size
+}
+
+func (s *Server) storedUse() (use memoryUse) {
+	for i := range storedKinds {
+		use = append(use, memoryPart{&storedKinds[i], storedKinds[i].bytes(s)})
+	}
+	return use.sorted()
+}
+
+// heldByLabel has all kinds, and the rest of the heap as "other". That may have been measured before they grew.
+func (s *Server) heldByLabel() map[string]int64 {
+	sizes, other := map[string]int64{}, s.o.MemoryHeld()
+	for _, kind := range slices.Concat(storedKinds, workingKinds) {
+		sizes[kind.label] = kind.bytes(s)
+		other -= sizes[kind.label]
+	}
+	sizes["other"] = max(other, 0)
+	return sizes
 }
 
 func (use memoryUse) total() (size int64) {
@@ -133,26 +137,9 @@ func (use memoryUse) total() (size int64) {
 	return size
 }
 
-// completed adds otherMemory to the estimates, and sorts them. A full heap is measured often, so estimates that exceed
-// it are too high, and shrink to fit. At other times the measure may be older than what they count.
-func (use memoryUse) completed(held int64, full bool) memoryUse {
-	total := use.total()
-	if full && 0 < held && held < total {
-		for i := range use {
-			use[i].size = int64(float64(use[i].size) * float64(held) / float64(total))
-		}
-	}
-	use = append(use, memoryPart{&otherMemory, max(held-total, 0)})
+func (use memoryUse) sorted() memoryUse {
 	slices.SortStableFunc(use, func(a, b memoryPart) int { return cmp.Compare(b.size, a.size) })
 	return use
-}
-
-func (use memoryUse) byLabel() map[string]int64 {
-	sizes := map[string]int64{}
-	for _, part := range use {
-		sizes[part.label] = part.size
-	}
-	return sizes
 }
 
 // largest returns the kinds that are worth naming, of which there is at least one.
@@ -172,13 +159,8 @@ func (use memoryUse) describe() string {
 	return "about " + strings.Join(each, ", ")
 }
 
-// advice is about the largest kind that has a name, because an operator can do little about the other things.
 func (use memoryUse) advice() string {
-	largest := use.largest()
-	if len(largest) > 1 && largest[0].memoryKind == &otherMemory {
-		largest = largest[1:]
-	}
-	return largest[0].advice + ", or give the server more memory (--memory-limit)"
+	return use[0].advice + ", or give the server more memory (--memory-limit)"
 }
 
 func (use memoryUse) problem() health.Problem {
@@ -191,8 +173,8 @@ func (use memoryUse) problem() health.Problem {
 // explainMemory is the message of a refusal. If the memory that is full is a follower's, it names only what every node
 // keeps.
 func (s *Server) explainMemory() string {
-	use, whose := s.memoryUse(), "Memory"
-	if s.store.cluster != nil && !s.o.MemoryFull() {
+	use, whose := s.storedUse(), "Memory"
+	if s.store.cluster != nil && !s.store.memory.full() {
 		use = slices.DeleteFunc(use, func(part memoryPart) bool { return part.local })
 		whose = "A follower's memory"
 	}

@@ -41,7 +41,8 @@ func (s *Server) observe(m *metrics.Sample) {
 		m.Network.BytesSent += uint64(st.BytesOut)
 	}
 	m.MemoryBudget, m.MemoryFull = s.o.Config.MemoryLimit, s.store.memoryFull()
-	m.MemoryHeld = s.memoryUse().byLabel()
+	m.MemoryStored, m.MemoryStoredMax = s.storedBytes(), s.store.memory.limit
+	m.MemoryHeld = s.heldByLabel()
 	m.JobBytes, m.JobBytesMax = s.store.engine.JobBytes(), s.store.engine.Config().JobBytesMax
 	sessions := s.store.engine.Sessions()
 	m.Sessions, m.SessionsEvicted = sessions.Count, sessions.Evicted

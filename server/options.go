@@ -45,9 +45,7 @@ type Options struct {
 	BeforeReplay func(c *config.Config)
 
 	MemoryBytes int64 // see MachineMemory; 0: unknown
-	// MemoryFull reports whether the heap is too full for more state. The loops call it often. Nil: it never is.
-	MemoryFull func() bool
-	// MemoryHeld is what MemoryFull judges by: the bytes of the live heap and the stacks. Nil: that is unknown.
+	// MemoryHeld is the bytes of the live heap and the stacks, for the metrics. Nil: that is unknown.
 	MemoryHeld func() int64
 
 	// The remaining fields are for tests. Their zero values stand for the machine and the usual pauses.
@@ -62,6 +60,7 @@ type Options struct {
 	TierPlace      string         // for a file system without inodes; see tier.Options.Place
 	SessionBytes   int            // in place of the budget's share
 	PipelineBytes  int64          // likewise
+	MemoryFull     func() bool    // makes the memory count as full, whatever is stored
 	// Simulated keeps the server from reading its process and its machine: /proc and /sys, the limit of open files, and
 	// the statistics of Go's runtime. They would differ between two runs with one seed.
 	Simulated bool

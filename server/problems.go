@@ -23,8 +23,8 @@ const (
 // problems adds what only the program around the broker knows. It does not block. Without details, it leaves out what
 // is for operators alone. admin says that the token administers all names.
 func (s *Server) problems(l *health.List, details, admin bool) {
-	if s.o.MemoryFull() {
-		l.Add(s.memoryUse().problem())
+	if s.store.memory.full() {
+		l.Add(s.storedUse().problem())
 	}
 	s.idempotencyProblem(l)
 	s.sessionsProblem(l)

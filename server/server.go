@@ -126,6 +126,7 @@ func (s *Server) openParts(exposition *metrics.Exposition) (err error) {
 		return err
 	}
 	s.broker = broker.New(s.brokerOptions())
+	s.store.memory.stored = s.storedBytes
 	if router := s.secrets.router; router != nil {
 		if err := router.Attach(s.broker); err != nil {
 			return errors.Join(SettingsError{err}, s.store.close())

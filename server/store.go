@@ -37,6 +37,7 @@ type store struct {
 	log         *aof.Log
 	cluster     *cluster // nil on a single node
 	checkpoints checkpoints
+	memory      memoryLimit
 	maintenance *maintenance.Maintainer
 	tiers       *tier.Service
 	remote      *remote.Reader
@@ -76,6 +77,7 @@ func openOnce(o *Options, slowLog *slow.Log) (*store, error) {
 	logger := o.Logger
 	st := &store{o: o, slow: slowLog, clockAlarm: clock.NewAlarm(), pools: make([]*aof.PoolSubmitter, c.Shards)}
 	st.lifetime, st.end = context.WithCancel(context.Background())
+	st.memory = memoryLimit{limit: c.StoredBytes(), forced: o.MemoryFull, logger: logger}
 	st.tiers = st.newTiers()
 	st.engine = engine.New(engine.Config{
 		Shards: c.Shards, IdemWindowMs: uint64(c.IdempotencyWindow.Milliseconds()), IdemKeysMax: c.IdempotencyKeys,
@@ -276,7 +278,7 @@ func (st *store) shortage() aof.Shortage {
 
 // memoryFull reports whether this node has no memory for more state or, if it leads, another one.
 func (st *store) memoryFull() bool {
-	return st.o.MemoryFull() || (st.cluster != nil && st.cluster.FollowerMemoryFull())
+	return st.memory.full() || (st.cluster != nil && st.cluster.FollowerMemoryFull())
 }
 
 // Applied implements maintenance.Node.

@@ -2,13 +2,11 @@ package main
 
 import (
 	"cmp"
-	"log/slog"
 	"math"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"sync/atomic"
-	"time"
 
 	"ayder/server/config"
 )
@@ -24,54 +22,30 @@ const (
 	heapSpareBytes = 256 << 20 // garbage at most
 	heapBaseBytes  = 4 << 20   // what Go applies the percentage to, if less is live
 	heapPercentMin = 25        // of the live heap, all the same
-
-	// The heap is full when so many sixteenths of its limit are held, by live objects or by stacks. The rest is for
-	// garbage, for the runtime's own tables, and for checkpoints, which copy the state. It stops being full somewhat
-	// lower, so that it does not alternate with every collection.
-	heapFullFrom  = 9
-	heapFullUntil = 8
-
-	// A full heap is collected now and then, because an idle server would not notice that something was deleted.
-	heapFullPause       = time.Second
-	heapFullPauseFactor = 20 // in addition, this multiple of the time that the last such collection took
 )
 
 // heap follows the live heap from one collection to the next.
 type heap struct {
-	limit   uint64       // bytes
 	spare   uint64       // bytes of garbage
 	room    uint64       // bytes of garbage at least
 	percent int          // at most, beyond that room
-	full    atomic.Bool  // written by watch, read by the loops
-	held    atomic.Int64 // bytes, as of the last collection; as full
+	held    atomic.Int64 // bytes, as of the last collection; written by watch, read by any goroutine
 }
 
 // start sets the collector's limits, and watches the heap for as long as the process lives.
-func (h *heap) start(c *config.Config, logger *slog.Logger) {
+func (h *heap) start(c *config.Config) {
 	limit := cmp.Or(c.HeapBytes(), math.MaxInt64)
-	h.limit = uint64(limit)
 	h.spare = uint64(c.Budget().Share(heapSpareBytes))
 	h.percent = c.GCPercent
 	h.room = uint64(c.HeapRoomBytes())
 	debug.SetMemoryLimit(min(limit, debug.SetMemoryLimit(-1))) // a lower GOMEMLIMIT hurries the collector, nothing else
 	debug.SetGCPercent(h.percentFor(0))
-	go h.watch(logger)
+	go h.watch()
 }
 
-func (h *heap) watch(logger *slog.Logger) {
-	inForce, rest := h.percentFor(0), time.Duration(0)
-	for {
-		var due <-chan time.Time
-		if h.full.Load() {
-			due = time.After(heapFullPause + rest)
-		}
-		select {
-		case <-nextCollection():
-		case <-due:
-			began := time.Now()
-			runtime.GC()
-			rest = heapFullPauseFactor * time.Since(began)
-		}
+func (h *heap) watch() {
+	for inForce := h.percentFor(0); ; {
+		<-nextCollection()
 		live, held := measureHeap()
 		h.held.Store(int64(held))
 		want := h.percentFor(live)
@@ -79,19 +53,10 @@ func (h *heap) watch(logger *slog.Logger) {
 			debug.SetGCPercent(want)
 			inForce = want
 		}
-		switch full := h.fullAt(held); {
-		case h.full.Swap(full) == full:
-		case full:
-			logger.Warn("memory is full: writes that need more are refused", "live_bytes", live,
-				"stack_bytes", held-live, "heap_limit", h.limit)
-		default:
-			logger.Info("memory is available again", "live_bytes", live)
-		}
 	}
 }
 
-// measureHeap returns the live heap, and that with the stacks. Go counts them against its limit too, so with many
-// goroutines it would collect without end long before the live heap looked large.
+// measureHeap returns the live heap, and that with the stacks, which Go counts against its limit too.
 func measureHeap() (live, held uint64) {
 	samples := []metrics.Sample{
 		{Name: "/gc/heap/live:bytes"},
@@ -117,12 +82,4 @@ func (h *heap) percentFor(live uint64) int {
 	n := h.spare * 100 / max(live, 1)
 	percent := min(max(int(min(n, 1<<30)), heapPercentMin), h.percent)
 	return max(percent, int(h.room*100/max(live, heapBaseBytes)))
-}
-
-// fullAt reports whether the heap is full while so many bytes are held.
-func (h *heap) fullAt(held uint64) bool {
-	if h.full.Load() {
-		return held > h.limit/16*heapFullUntil
-	}
-	return held > h.limit/16*heapFullFrom
 }

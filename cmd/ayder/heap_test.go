@@ -42,16 +42,3 @@ func TestStacksCountAsHeld(t *testing.T) {
 		t.Errorf("%d bytes are held, and %d live", held, live)
 	}
 }
-
-func TestHeapIsFullUntilItHasShrunk(t *testing.T) {
-	h := &heap{limit: 160}
-	for i, step := range []struct {
-		live uint64
-		full bool
-	}{{0, false}, {90, false}, {91, true}, {85, true}, {80, false}, {85, false}} {
-		h.full.Store(h.fullAt(step.live))
-		if h.full.Load() != step.full {
-			t.Errorf("step %d: with %d bytes live, full is %v", i, step.live, !step.full)
-		}
-	}
-}

@@ -51,7 +51,7 @@ func (p *process) run(c config.Config) error {
 	s, err := server.Open(server.Options{
 		Config: c, Logger: p.log.logger, Version: version, Revision: commit(),
 		Fatal: p.fatal, Restart: p.restart, BeforeReplay: p.tuneRuntime,
-		MemoryBytes: server.MachineMemory(), MemoryFull: p.heap.full.Load, MemoryHeld: p.heap.held.Load,
+		MemoryBytes: server.MachineMemory(), MemoryHeld: p.heap.held.Load,
 	})
 	if err != nil {
 		return permission.Explain(err, c.DataDir, c.Backup.To)
@@ -126,5 +126,5 @@ func (p *process) tuneRuntime(c *config.Config) {
 		inKernel++
 	}
 	runtime.GOMAXPROCS(inKernel + 1 + max(2, runtime.GOMAXPROCS(0)))
-	p.heap.start(c, p.log.logger)
+	p.heap.start(c)
 }

@@ -45,6 +45,8 @@ type Sample struct {
 	MemoryBudget int64 // bytes; 0: unknown
 	MemoryFull   bool  // writes that need more are refused
 
+	MemoryStored, MemoryStoredMax int64 // what MemoryFull judges by
+
 	MemoryHeld map[string]int64 // estimated bytes by kind
 
 	Sessions, SessionsEvicted int64 // of clients

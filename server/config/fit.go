@@ -94,6 +94,10 @@ func (c *Config) HeapBytes() int64 {
 	return max(c.MemoryLimit-outside, c.MemoryLimit/4, heapBytesMin) / mib * mib
 }
 
+// StoredBytes is the part of the heap for what clients store, or 0 if there is no budget. The rest is for garbage, for
+// the runtime's own tables, and for the server's buffers and caches.
+func (c *Config) StoredBytes() int64 { return c.HeapBytes() / 16 * 9 / mib * mib }
+
 // JobBytes is the part of the heap for the jobs of queue groups, or 0 if there is no budget. It is less than half of
 // what clients may store, so that jobs alone never fill the memory.
 func (c *Config) JobBytes() int64 { return c.HeapBytes() / 5 }

@@ -315,7 +315,7 @@ func (s *Server) LoadDir(dir fs.FS) {
 	s.SetDisk(disk)
 }
 
-// SetMemoryFull says whether the machine's memory is full. A node cannot tell by itself: it shares the test's heap.
+// SetMemoryFull makes the node's memory count as full, whatever is stored, or ends that.
 func (s *Server) SetMemoryFull(full bool) { s.full.Store(full) }
 
 // Now is the time on the machine's wall clock.

@@ -211,3 +211,36 @@ func TestLeaderSparesFollowerWhoseMemoryIsFull(t *testing.T) {
 	c.Crash(follower)
 	testkit.Eventually(t, "a node that is gone has no say", func() bool { return testkit.Succeeded(put()) == nil })
 }
+
+// The server shares this process's heap, which is far beyond its budget.
+func TestMemoryIsFullByWhatIsStored(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	const limit, keyBytes = 13 << 20, 45 + 1000
+	s := servertest.Start(t, servertest.Options{Args: []string{"--memory-limit=32MiB"}})
+	c := s.Connect(t)
+	key := func(i int) string { return fmt.Sprintf("/kv/ns/%06d%s", i, strings.Repeat("k", 1000)) }
+	// each sends the requests for a hundred keys at once, and reports whether one was refused.
+	each := func(method string, first int) (refused bool) {
+		var raw []byte
+		for i := range 100 {
+			raw = c.AppendRequest(raw, method, key(first+i), nil)
+		}
+		testkit.Must(t, c.Send(raw))
+		for range 100 {
+			refused = isMemoryFull(c.Receive(method)) || refused
+		}
+		return refused
+	}
+	n := 0
+	for ; !each("PUT", n) && n < 2*limit/keyBytes; n += 100 {
+		continue
+	}
+	if want := limit / keyBytes; n < want*9/10 || n > want*11/10 {
+		t.Fatalf("%d keys fit, want %d", n, want)
+	}
+	for i := 0; i < n/4; i += 100 {
+		each("DELETE", i)
+	}
+	testkit.Eventually(t, "there is room again", func() bool { return !each("PUT", 0) })
+}

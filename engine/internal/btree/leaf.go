@@ -132,6 +132,13 @@ func (n *node) remove(key []byte) {
 	for j := i; j < len(n.items); j++ {
 		n.items[j].end -= size
 	}
+	// Tree.Bytes falls with each removal and new keys are admitted by it, so the memory must go too.
+	if cap(n.items)-len(n.items) > itemsStep {
+		n.items = append(make([]Item, 0, len(n.items)), n.items...)
+	}
+	if cap(n.keys)-len(n.keys) > max(keysStep, len(n.keys)/8) {
+		n.keys = append(make([]byte, 0, len(n.keys)), n.keys...)
+	}
 	n.refresh()
 }
 
