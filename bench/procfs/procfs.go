@@ -5,8 +5,7 @@
 // utime and stime in stat are clock ticks of 10 ms (USER_HZ is 100 on every port
 // that Go runs on), scaled by the kernel so that their sum is the precise run time.
 // They include threads which have ended. For a server that does nothing 10 ms is too
-// coarse; RunTime adds up the threads' own clocks, which are in nanoseconds but lose
-// a thread that ends.
+// coarse; RunTime reads the process's clock, which is in nanoseconds.
 package procfs
 
 import (
@@ -18,11 +17,16 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"ayder/bench/result"
 )
 
-// ticksPerS is USER_HZ.
-const ticksPerS = 100
+const (
+	ticksPerS   = 100     // USER_HZ
+	pidMax      = 1 << 22 // Linux's; a larger number could overflow into the name of another process's clock
+	restWaitMax = 2 * time.Minute
+)
 
 // CPU reads fields 14 and 15 of /proc/PID/stat.
 func CPU(pid int) (result.CPU, error) {
@@ -104,10 +108,38 @@ func parseField(text []byte, name string) int64 {
 	return n
 }
 
-// RunTime adds up what every living thread has run, from /proc/PID/task/*/schedstat.
-func RunTime(pid int) (time.Duration, error) { return RunTimeOf(pid, "") }
+// RunTime is what all threads of a process have run, also those that have ended.
+func RunTime(pid int) (time.Duration, error) {
+	if pid < 1 || pid > pidMax {
+		return 0, fmt.Errorf("run time of %d: no such process", pid)
+	}
+	var t unix.Timespec
+	if err := unix.ClockGettime(int32(^pid<<3|2), &t); err != nil { // as clock_getcpuclockid(3) names the clock
+		return 0, fmt.Errorf("run time of %d: %w", pid, err)
+	}
+	return time.Duration(t.Nano()), nil
+}
 
-// RunTimeOf counts only the threads whose name contains name.
+// AwaitRest returns once a process has run for less than cpu within span. That keeps a server's background work out of
+// another's turn.
+func AwaitRest(pid int, cpu, span time.Duration) error {
+	before, err := RunTime(pid)
+	for began := time.Now(); err == nil; {
+		time.Sleep(span)
+		var now time.Duration
+		now, err = RunTime(pid)
+		if now-before < cpu {
+			break
+		}
+		before = now
+		if time.Since(began) > restWaitMax {
+			return fmt.Errorf("process %d does not come to rest", pid)
+		}
+	}
+	return err
+}
+
+// RunTimeOf adds up what the living threads whose name contains name have run, from /proc/PID/task/*/schedstat.
 func RunTimeOf(pid int, name string) (time.Duration, error) {
 	files, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
 	if err != nil || len(files) == 0 {

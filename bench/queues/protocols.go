@@ -1,17 +1,13 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"fmt"
-	"io"
-	"net"
-	"slices"
 	"strconv"
 	"strings"
-	"time"
 
+	"ayder/bench/raw"
 	"ayder/test/testkit"
 )
 
@@ -19,75 +15,27 @@ import (
 
 var payload = `"` + strings.Repeat("x", 62) + `"`
 
-// wire is one connection. After an error it does nothing, and err says why.
-type wire struct {
-	net.Conn
-	in        *bufio.Reader
-	out, body []byte
-	err       error
-}
+// wire is one connection, with the calls of all three.
+type wire struct{ *raw.Conn }
 
 func dial(addr string) (*wire, error) {
-	c, err := net.Dial("tcp", addr)
-	if err != nil {
-		return nil, err
-	}
-	return &wire{Conn: c, in: bufio.NewReader(c)}, c.SetDeadline(time.Now().Add(30 * time.Minute))
-}
-
-func (w *wire) send(parts ...string) {
-	w.out = w.out[:0]
-	for _, part := range parts {
-		w.out = append(w.out, part...)
-	}
-	if w.err == nil {
-		_, w.err = w.Write(w.out)
-	}
-}
-
-// line is valid until the next read.
-func (w *wire) line() (line []byte) {
-	if w.err == nil {
-		line, w.err = w.in.ReadSlice('\n')
-	}
-	return bytes.TrimRight(line, "\r\n")
-}
-
-func (w *wire) read(size []byte, more int) []byte {
-	n, err := strconv.Atoi(string(size))
-	if w.err = cmp.Or(w.err, err); w.err != nil {
-		return nil
-	}
-	w.body = slices.Grow(w.body[:0], n+more)[:n+more]
-	_, w.err = io.ReadFull(w.in, w.body)
-	return w.body[:n]
-}
-
-func (w *wire) want(got []byte, text string) {
-	if w.err == nil && !bytes.Contains(got, []byte(text)) {
-		w.err = fmt.Errorf("%q came instead of %q", got, text)
-	}
+	c, err := raw.Dial(addr)
+	return &wire{c}, err
 }
 
 func (w *wire) post(path, query, body string) []byte {
-	w.send("POST ", path, query, " HTTP/1.1\r\nHost: x\r\n"+testkit.DevToken+"Content-Length: ",
+	w.Send("POST ", path, query, " HTTP/1.1\r\nHost: x\r\n"+testkit.DevToken+"Content-Length: ",
 		strconv.Itoa(len(body)),
 		"\r\n\r\n", body)
-	size := make([]byte, 0, 8)
-	for line := w.line(); len(line) > 0; line = w.line() {
-		if text, ok := bytes.CutPrefix(line, []byte("Content-Length: ")); ok {
-			size = append(size, text...)
-		}
-	}
-	answer := w.read(size, 0)
-	w.want(answer, `"ok":true`)
+	answer := w.HTTPBody()
+	w.Want(answer, `"ok":true`)
 	return answer
 }
 
 // take returns the receipt of one job.
 func (w *wire) take(path, query string) string {
 	answer := w.post(path, query, "")
-	w.want(answer, `"count":1`)
+	w.Want(answer, `"count":1`)
 	_, receipt, _ := bytes.Cut(answer, []byte(`"receipt":"`))
 	receipt, _, _ = bytes.Cut(receipt, []byte(`"`))
 	return string(receipt)
@@ -104,43 +52,43 @@ func fillAyder(addr string, jobs int) ([]*contender, error) {
 	}
 	produce := func(w *wire, _ string, _ int) (func() error, error) {
 		return func() error {
-			w.want(w.post("/broker/topics/other/produce", "", payload), `"synced":true`)
-			return w.err
+			w.Want(w.post("/broker/topics/other/produce", "", payload), `"synced":true`)
+			return w.Err
 		}, nil
 	}
 	work := func(w *wire, group string, _ int) (func() error, error) {
 		take, ack := "/broker/queues/jobs/"+group+"/take", "/broker/queues/jobs/"+group+"/ack?receipt="
 		return func() error {
 			w.post(ack, w.take(take, ""), "")
-			return w.err
+			return w.Err
 		}, nil
 	}
 	combined := func(w *wire, group string, _ int) (func() error, error) {
 		take, query := "/broker/queues/jobs/"+group+"-combined/take", ""
 		return func() error {
 			query = "?ack=" + w.take(take, query)
-			return w.err
+			return w.Err
 		}, nil
 	}
 	return []*contender{
 		{name: "Ayder, produce", addr: addr, connect: produce},
 		{name: "Ayder, take and ack", addr: addr, connect: work},
 		{name: "Ayder, take?ack=", addr: addr, connect: combined},
-	}, w.err
+	}, w.Err
 }
 
 // resp reads an answer of Redis and appends its strings and numbers.
 func (w *wire) resp(dst []string) []string {
-	switch line := w.line(); {
+	switch line := w.Line(); {
 	case len(line) == 0 || line[0] == '-':
-		w.err = cmp.Or(w.err, fmt.Errorf("redis says %q", line))
+		w.Err = cmp.Or(w.Err, fmt.Errorf("redis says %q", line))
 	case line[0] == '*':
 		n, _ := strconv.Atoi(string(line[1:]))
 		for range n {
 			dst = w.resp(dst)
 		}
 	case line[0] == '$':
-		dst = append(dst, string(w.read(line[1:], 2)))
+		dst = append(dst, string(w.Sized(line[1:], 2)))
 	default:
 		dst = append(dst, string(line[1:]))
 	}
@@ -154,56 +102,56 @@ func fillRedis(addr string, jobs int) ([]*contender, error) {
 	}
 	defer w.Close()
 	for left := jobs; left > 0; left -= 64 {
-		w.send(strings.Repeat("XADD jobs * v "+payload+"\r\n", min(left, 64)))
+		w.Send(strings.Repeat("XADD jobs * v "+payload+"\r\n", min(left, 64)))
 		for range min(left, 64) {
 			w.resp(nil)
 		}
 	}
 	prepare := func(w *wire, group string) error {
-		w.send("XGROUP CREATE jobs ", group, " 0\r\n")
+		w.Send("XGROUP CREATE jobs ", group, " 0\r\n")
 		w.resp(nil)
-		return w.err
+		return w.Err
 	}
 	work := func(w *wire, group string, n int) (func() error, error) {
 		take, got := fmt.Sprintf("XREADGROUP GROUP %s c%d COUNT 1 STREAMS jobs >\r\n", group, n), []string{}
 		return func() error {
-			w.send(take)
+			w.Send(take)
 			if got = w.resp(got[:0]); len(got) != 4 {
-				return cmp.Or(w.err, fmt.Errorf("took %q", got))
+				return cmp.Or(w.Err, fmt.Errorf("took %q", got))
 			}
-			w.send("XACK jobs ", group, " ", got[1], "\r\n")
-			w.want(w.line(), ":1")
-			return w.err
+			w.Send("XACK jobs ", group, " ", got[1], "\r\n")
+			w.Want(w.Line(), ":1")
+			return w.Err
 		}, nil
 	}
-	return []*contender{{name: "Redis, XREADGROUP and XACK", addr: addr, prepare: prepare, connect: work}}, w.err
+	return []*contender{{name: "Redis, XREADGROUP and XACK", addr: addr, prepare: prepare, connect: work}}, w.Err
 }
 
 // natsInbox greets, and subscribes to the inbox that it returns.
 func (w *wire) natsInbox(name string) string {
-	w.want(w.line(), "INFO")
-	w.send(`CONNECT {"verbose":false}`+"\r\nSUB _INBOX.", name, " 1\r\n")
+	w.Want(w.Line(), "INFO")
+	w.Send(`CONNECT {"verbose":false}`+"\r\nSUB _INBOX.", name, " 1\r\n")
 	return " _INBOX." + name + " "
 }
 
 // natsMessage reads the next message, and returns it with the subject for its acknowledgement.
 func (w *wire) natsMessage() (reply string, body []byte) {
-	line := w.line()
-	for ; w.err == nil && !bytes.HasPrefix(line, []byte("MSG ")); line = w.line() {
+	line := w.Line()
+	for ; w.Err == nil && !bytes.HasPrefix(line, []byte("MSG ")); line = w.Line() {
 		if !bytes.HasPrefix(line, []byte("INFO")) {
-			w.want(line, "PING")
-			w.send("PONG\r\n")
+			w.Want(line, "PING")
+			w.Send("PONG\r\n")
 		}
 	}
 	if fields := bytes.Fields(line); len(fields) >= 4 {
 		reply = string(fields[3])
-		body = w.read(fields[len(fields)-1], 2)
+		body = w.Sized(fields[len(fields)-1], 2)
 	}
 	return reply, body
 }
 
 func (w *wire) natsAsk(subject, inbox, body string) (reply string, answer []byte) {
-	w.send("PUB ", subject, inbox, strconv.Itoa(len(body)), "\r\n", body, "\r\n")
+	w.Send("PUB ", subject, inbox, strconv.Itoa(len(body)), "\r\n", body, "\r\n")
 	return w.natsMessage()
 }
 
@@ -215,12 +163,12 @@ func fillNATS(addr string, jobs int) ([]*contender, error) {
 	defer w.Close()
 	inbox := w.natsInbox("fill")
 	_, answer := w.natsAsk("$JS.API.STREAM.CREATE.JOBS", inbox, `{"name":"JOBS","subjects":["jobs"],"storage":"file"}`)
-	w.want(answer, `"created"`)
+	w.Want(answer, `"created"`)
 	for left := jobs; left > 0; left -= 64 {
-		w.send(strings.Repeat(fmt.Sprintf("PUB jobs%s%d\r\n%s\r\n", inbox, len(payload), payload), min(left, 64)))
+		w.Send(strings.Repeat(fmt.Sprintf("PUB jobs%s%d\r\n%s\r\n", inbox, len(payload), payload), min(left, 64)))
 		for range min(left, 64) {
 			_, answer := w.natsMessage()
-			w.want(answer, `"seq"`)
+			w.Want(answer, `"seq"`)
 		}
 	}
 	work := func(w *wire, group string, n int) (func() error, error) {
@@ -228,14 +176,14 @@ func fillNATS(addr string, jobs int) ([]*contender, error) {
 		if n == 0 {
 			_, answer := w.natsAsk("$JS.API.CONSUMER.DURABLE.CREATE.JOBS."+group, inbox,
 				`{"stream_name":"JOBS","config":{"durable_name":"`+group+`","ack_policy":"explicit"}}`)
-			w.want(answer, `"created"`)
+			w.Want(answer, `"created"`)
 		}
 		return func() error {
 			reply, job := w.natsAsk(next, inbox, "1")
-			w.want(job, payload)
+			w.Want(job, payload)
 			w.natsAsk(reply, inbox, "+ACK") // and waits until the server confirms it, as with the others
-			return w.err
-		}, w.err
+			return w.Err
+		}, w.Err
 	}
-	return []*contender{{name: "NATS, next and confirmed ack", addr: addr, connect: work}}, w.err
+	return []*contender{{name: "NATS, next and confirmed ack", addr: addr, connect: work}}, w.Err
 }

@@ -62,7 +62,7 @@ func (r *receiver) worker(w *wire, group string, _ int) (func() error, error) {
 		if err == nil {
 			err = response.Body.Close()
 		}
-		return cmp.Or(w.err, err)
+		return cmp.Or(w.Err, err)
 	}, nil
 }
 

@@ -105,23 +105,7 @@ func (s *server) status() (st status, err error) {
 	return st, err
 }
 
-// awaitRest keeps a server's background work out of another's turn.
-func (s *server) awaitRest() error {
-	before, err := procfs.RunTime(s.Pid())
-	for began := time.Now(); err == nil; {
-		time.Sleep(restSpan)
-		var now time.Duration
-		now, err = procfs.RunTime(s.Pid())
-		if now-before < restCPU {
-			break
-		}
-		before = now
-		if time.Since(began) > testkit.HangGuard {
-			return errors.New("the server does not come to rest")
-		}
-	}
-	return err
-}
+func (s *server) awaitRest() error { return procfs.AwaitRest(s.Pid(), restCPU, restSpan) }
 
 // uploadAll has the backlog uploaded now.
 func (s *server) uploadAll() (st status, err error) {
