@@ -13,12 +13,14 @@
 //	nexmark/       ten queries of NEXMark as pipelines, beside Flink
 //	queries/       CPU time of a filter and a grouping beside DuckDB, and producers beside queries
 //	queues/        queue groups: rate beside NATS and Redis, and push beside a pulling worker
+//	keys/          puts, gets and increments of two million keys, beside Redis
 //	links/         an edge's backlog on its way to a centre, beside NATS
 //	tier/          producers with and without uploads to a bucket, and what the uploads cost
 //	goclients/     each system through its Go library: shapes of traffic, delivery, a backlog; a module of its own
 //	cloud/         writes and replays with a real round trip and a slow or limited disk; the suite's zones
 //	result/        the shape of one measurement, shared by ayder-bench and suite
 //	events/        a web shop's events in JSON, which goclients and tier send
+//	raw/           a connection on which queues and keys speak each protocol by hand
 //	procfs/        processor time and memory of a process
 //	chart/         latencies as SVG
 //	plot/          the .hgrm files of ayder-bench -hgrm as one SVG chart
