@@ -1,0 +1,95 @@
+// Package recordcache reads single records of the log, and keeps those that had to come from a file or a compressed
+// batch: the values of keys, the appends of durable streams, and jobs that are due. A committed record never changes,
+// so an entry is never out of date.
+//
+// The log gives only whole sections. The other records of such a section are kept on trial, because they have been
+// paid for, and records that were written together are often read together.
+package recordcache
+
+import (
+	"encoding/binary"
+
+	"ayder/internal/record"
+)
+
+// Reader reads the log, as aof.Reader does.
+type Reader interface {
+	Read(s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool) (next uint64, err error)
+}
+
+// Section visits a section that has the record at an offset, if the log still has that. The section is valid during the
+// call, and may have other records too. Without block it returns the errors of such a Read.
+func (c *Cache) Section(r Reader, s record.Stream, offset uint64, block bool, visit func(record.Section)) error {
+	if data, ok := c.get(s, offset); ok {
+		frameMs, n := binary.Uvarint(data)
+		visit(record.Section{
+			Type: record.SectionRecords, Stream: s, Base: offset, Count: 1, Body: data[n:], FrameMs: frameMs,
+		})
+		return nil
+	}
+	_, err := r.Read(s, offset, offset+1, block, func(sec record.Section) bool {
+		if block {
+			var data []byte
+			c.keep(&sec, offset, func(m *record.Record) []byte {
+				data = m.AppendTo(binary.AppendUvarint(data[:0], sec.FrameMs))
+				return data
+			})
+		}
+		visit(sec)
+		return false
+	})
+	return err
+}
+
+// keep adds a form of the wanted record, and of its neighbours if there is room for all of them.
+func (c *Cache) keep(sec *record.Section, wanted uint64, form func(*record.Record) []byte) {
+	it, all := sec.Records(), c.admits(len(sec.Body))
+	var m record.Record
+	for offset := sec.Base; (all || offset <= wanted) && it.Read(&m); offset++ {
+		if all || offset == wanted {
+			c.put(sec.Stream, offset, form(&m), offset == wanted)
+		}
+	}
+}
+
+// Values reads the records of streams of which nothing but values is wanted, so that the cache holds more of them.
+// Section must not be used for those streams. A Values belongs to one goroutine, and a read allocates nothing.
+type Values struct {
+	cache  *Cache
+	visit  func(value []byte)
+	onRead func(record.Section) bool // section, bound once
+
+	// Of the read that is under way.
+	offset uint64
+	block  bool
+}
+
+// Values returns a reader that shows each value to visit, during the call.
+func (c *Cache) Values(visit func(value []byte)) *Values {
+	v := &Values{cache: c, visit: visit}
+	v.onRead = v.section
+	return v
+}
+
+// Read is like Cache.Section.
+func (v *Values) Read(r Reader, s record.Stream, offset uint64, block bool) error {
+	if value, ok := v.cache.get(s, offset); ok {
+		v.visit(value)
+		return nil
+	}
+	v.offset, v.block = offset, block
+	_, err := r.Read(s, offset, offset+1, block, v.onRead)
+	return err
+}
+
+func (v *Values) section(sec record.Section) bool {
+	if v.block {
+		v.cache.keep(&sec, v.offset, func(m *record.Record) []byte { return m.Value })
+	}
+	it := sec.Records()
+	it.Skip(int(v.offset - sec.Base))
+	if m, ok := it.Next(); ok && sec.Base <= v.offset {
+		v.visit(m.Value)
+	}
+	return false
+}
