@@ -21,6 +21,7 @@ type ack struct {
 	count         uint32
 	offered       uint32 // see progress
 	offset        uint64 // of a key: its cas
+	integer       int64  // that an increment has made
 	formatWarning string // about the format of its body
 	refusal       error  // the answer, if the batch that it counts on is committed
 	lingerUntil   int64  // of ackCommit: see broker.Waiter
@@ -54,6 +55,7 @@ const (
 	ackSplit // messages that are not just one after the other
 	ackKV
 	ackKVDelete
+	ackKVIncrement
 	ackDurable // of the Durable Streams protocol
 	ackCommit
 	ackQueue // a take, or a verdict on what was taken
@@ -216,7 +218,7 @@ func (a *ack) render(o broker.Outcome, at int64) reply {
 	switch a.kind {
 	case ackCommit:
 		o.Acked = 0
-	case ackKV, ackKVDelete:
+	case ackKV, ackKVDelete, ackKVIncrement:
 		b = a.appendKV(b, o)
 	case ackAtomic:
 		a.loop.server.observeCommits(a.atomic)

@@ -37,19 +37,19 @@ type args struct {
 	partition                      uint32
 
 	// Of writes.
-	key, idem, textColumns       []byte
-	imported                     *importArgs
-	sender                       *senderArgs
-	timeoutMs, lingerMs          int64
-	timeMs, expected, cas, ttlMs uint64
-	concern                      broker.Concern
-	session                      broker.Session
-	timing, envelope, dedupe     bool
-	format                       fileformat.Format
-	binary                       bool // format=batch
-	dates                        fileformat.DateOrder
-	durable, null                bool
-	move                         *broker.Move // it owns its bytes
+	key, idem, textColumns         []byte
+	imported                       *importArgs
+	sender                         *senderArgs
+	timeoutMs, lingerMs, increment int64
+	timeMs, expected, cas, ttlMs   uint64
+	concern                        broker.Concern
+	session                        broker.Session
+	timing, envelope, dedupe       bool
+	format                         fileformat.Format
+	binary                         bool // format=batch
+	dates                          fileformat.DateOrder
+	durable, null                  bool
+	move                           *broker.Move // it owns its bytes
 
 	// Of reads.
 	start                       startPosition

@@ -245,12 +245,17 @@ func eachRoute(f func(r *route, path, body string)) {
 		"DELETE /broker/groups/{group}":           2,
 		"DELETE /broker/pipelines/{pipeline}":     2,
 		"DELETE /kv/{ns}/{key...}":                2,
+		"PATCH /kv/{ns}/{key...}":                 -1, // before the key holds text
 		"DELETE /broker/topics/{topic}":           3,
 	}
 	byTurn := func(a, b route) int { return turn[routeNames[a.id]] - turn[routeNames[b.id]] }
 	for _, r := range slices.SortedStableFunc(slices.Values(routes), byTurn) {
 		if !r.is(durableStreams | registry) { // these have their own statuses and parameters, and their own tests
-			f(&r, pathOf(&r, "t", "g", "0"), goodBodies[r.path])
+			body := goodBodies[r.path]
+			if r.params.has(pIncrement) {
+				body = ""
+			}
+			f(&r, pathOf(&r, "t", "g", "0"), body)
 		}
 	}
 }
@@ -280,6 +285,9 @@ func everyRouteFixture(t *testing.T) *clusterFixture {
 func withQueryOf(r *route, path string) string {
 	if routeNames[r.id] == "POST /broker/delete-topics" { // only its GET has a query
 		return path
+	}
+	if r.params.has(pIncrement) {
+		return path + "?increment=1"
 	}
 	return withQuery(path)
 }
@@ -336,6 +344,7 @@ var badValues = map[string][]string{
 	"consistency":     {"", "local", "LEADER", "1"},
 	"cas":             {"", "-1", "x", "9223372036854775808"},
 	"ttl_ms":          {"", "-1", "1y", "35184372088833"},
+	"increment":       {"", "-", "1.0", "1e3", "0x1", "--1", "9223372036854775808"},
 	"raw":             {"", "yes"},
 	"prefix":          {strings.Repeat("k", engine.KVKeyBytesMax+1)},
 	"sort":            {"", strings.Repeat("s", 250)},

@@ -56,6 +56,7 @@ type progress struct {
 	wait      waitState
 	poll      *memberPoll
 	durable   durableProgress
+	loaded    *kvValue // that an increment has read off the loop
 
 	compressed    *compressedLines // once a worker has tried to compress lines
 	offered       uint32           // the partitions for which its producer may compress rows; 0: it may not

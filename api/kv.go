@@ -1,24 +1,21 @@
 package api
 
 import (
-	"bytes"
 	"errors"
 	"strconv"
-	"time"
 
 	"ayder/api/page"
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/jsonscan"
-	"ayder/internal/record"
 )
 
 // keyValues serves a loop's part of the key-value store. The next request reuses its memory.
 type keyValues struct {
 	loop    *loop
 	fullKey []byte // the namespace and key of the current request
-	value   kvValue
+	value   *kvValue
 }
 
 // kvPut gives a key a value.
@@ -62,16 +59,18 @@ func (a *args) kvOptions() engine.KVOptions {
 	return engine.KVOptions{CAS: a.cas, HasCAS: a.has(pCAS), TTLMs: a.ttlMs}
 }
 
-// changed answers a put or a delete.
+// changed answers a change of a key.
 func (kv *keyValues) changed(x *exchange, got broker.Write, kind ackKind) (reply, error) {
 	var w broker.Waiter
 	a := &x.args
-	if got.Changed {
-		w.Concern = kv.loop.broker.WriteConcern(a.concern, a.has(pConcern), a.has(pCAS) || hasPreconditions(x.req))
+	if got.Changed || kind == ackKVIncrement { // whose repeat must be as safe as the first attempt
+		conditional := a.hasAny(pCAS, pIncrement) || hasPreconditions(x.req)
+		w.Concern = kv.loop.broker.WriteConcern(a.concern, a.has(pConcern), conditional)
 	} else {
 		a.set.remove(pTimeout) // which is for a change of its own: of this one there is nothing to say yet
 	}
-	return kv.loop.acks.acknowledge(x, got.Batch, &ack{kind: kind, offset: got.CAS, duplicate: !got.Changed}, w)
+	answer := ack{kind: kind, offset: got.CAS, integer: got.Integer, duplicate: !got.Changed}
+	return kv.loop.acks.acknowledge(x, got.Batch, &answer, w)
 }
 
 // appendKV renders the answer to a change of a key.
@@ -80,6 +79,12 @@ func (a *ack) appendKV(b []byte, o broker.Outcome) []byte {
 		b = strconv.AppendBool(append(b, `,"deleted":`...), !a.duplicate)
 		if a.duplicate {
 			return b
+		}
+	}
+	if a.kind == ackKVIncrement {
+		b = strconv.AppendInt(append(b, `,"value":`...), a.integer, 10)
+		if a.duplicate {
+			return append(b, durability(true, o)...)
 		}
 	}
 	b = append(jsonscan.AppendUintMember(b, "cas", a.offset), durability(false, o)...)
@@ -141,14 +146,13 @@ func kvGet(l *loop, x *exchange) (reply, error) {
 	default:
 		return reply{}, errNoMemory
 	}
-	v := &l.kv.value
-	v.begin(&key, e, history, x.args.raw)
+	v := l.kv.value
+	v.begin(key, e, history, x.args.raw)
 	v.out = l.body[:0]
-	switch err := v.read(l.broker.Reader(), false); {
-	case err != nil && !errors.Is(err, broker.ErrCold):
-		return reply{}, problem.Damaged.With("%v", err)
-	case !v.found: // it is on the disk, or on its way to another segment
+	if err := v.readOnLoop(l); errors.Is(err, broker.ErrCold) {
 		return l.kv.getCold(x, key, e)
+	} else if err != nil {
+		return reply{}, err
 	}
 	l.body = v.finish(x.Follower)
 	return v.reply(l.body), nil
@@ -157,103 +161,16 @@ func kvGet(l *loop, x *exchange) (reply, error) {
 // getCold reads a value off the loop. If the key changes meanwhile and its old value is reclaimed, x is rerun.
 func (kv *keyValues) getCold(x *exchange, key broker.Key, e engine.KVEntry) (reply, error) {
 	l := kv.loop
-	k, v := l.detach(x), new(kvValue)
-	key.Full = bytes.Clone(key.Full)
-	v.begin(&key, e, l.server.broker.HistoryOfKeys(key.Bucket), x.args.raw)
+	k, v := l.detach(x), newKVValue(l)
+	v.beginOffLoop(key, e, l.server.broker.HistoryOfKeys(key.Bucket), x.args.raw)
 	text := renderJob{&v.out, page.Estimate(int(e.Size)), broker.ShortRead, v.find}
 	return reply{later: true}, k.conn.memory.offload(l, text, func(err error) {
-		switch again, state := l.broker.Shard().KV().Get(key.Full, key.Bucket, 0); {
-		case err == nil && v.found:
+		if err == nil && v.found {
 			l.finishRendered(k, v.reply(v.finish(k.Follower)))
-		case state == engine.KVAbsent || again.Offset != e.Offset:
+		} else if err = v.whyMissing(k, l, err); err != nil {
+			l.responder.finishError(k.conn, &k.meta, err)
+		} else {
 			l.rerun(k)
-		case err != nil:
-			l.responder.finishError(k.conn, &k.meta, problem.Damaged.With("%v", err))
-		case k.Follower: // it restarted, and has yet to hear of the changes that made this value useless
-			l.responder.finishError(k.conn, &k.meta, problem.Starting)
-		default:
-			l.responder.finishError(k.conn, &k.meta, problem.Damaged.With("the key's value is missing from the log"))
 		}
 	})
-}
-
-// kvValue is a single-value response under construction.
-type kvValue struct {
-	stream  record.Stream
-	full    []byte
-	entry   engine.KVEntry
-	history broker.History
-	raw     bool
-	found   bool
-	out     []byte
-	record  record.Record
-	visit   func(record.Section) bool // section, made once
-}
-
-func (v *kvValue) begin(at *broker.Key, e engine.KVEntry, history broker.History, raw bool) {
-	v.stream = engine.KVStream(at.Bucket)
-	v.full = at.Full
-	v.entry = e
-	v.history = history
-	v.raw = raw
-	v.found = false
-	if v.visit == nil {
-		v.visit = v.section
-	}
-}
-
-func (v *kvValue) read(r broker.Reader, block bool) error {
-	_, err := r.Read(v.stream, v.entry.Offset, v.entry.Offset+1, block, v.visit)
-	return err
-}
-
-// find is like read, but with block it waits, in case the value is just being moved to another segment.
-func (v *kvValue) find(r broker.Reader, block bool) (err error) {
-	for try := range kvFindTries {
-		if err = v.read(r, block); v.found || err != nil {
-			return err
-		} else if !block {
-			return broker.ErrCold
-		}
-		time.Sleep(time.Duration(try) * time.Millisecond)
-	}
-	return nil
-}
-
-// section renders the value if this section holds it; later sections are irrelevant.
-func (v *kvValue) section(s record.Section) bool {
-	it := s.Records()
-	if s.Base > v.entry.Offset {
-		return false
-	}
-	it.Skip(int(v.entry.Offset - s.Base))
-	m := &v.record
-	if !it.Read(m) || string(m.Key) != string(v.full) {
-		return false
-	}
-	v.found = true
-	if v.raw {
-		v.out = append(v.out, m.Value...)
-		return false
-	}
-	v.out = append(page.Grow(v.out, page.Estimate(len(m.Value))), `{"value":"`...)
-	v.out = page.AppendBase64(v.out, m.Value)
-	v.out = append(v.out, `","cas":`...)
-	v.out = v.history.AppendMember(strconv.AppendUint(v.out, v.entry.CAS, 10))
-	return false
-}
-
-func (v *kvValue) finish(follower bool) []byte {
-	if v.raw {
-		return v.out
-	}
-	return append(page.AppendFollower(v.out, follower), '}')
-}
-
-func (v *kvValue) reply(body []byte) reply {
-	if !v.raw {
-		return reply{status: 200, body: body}
-	}
-	header := versionHeader(v.entry.CAS, v.history)
-	return reply{status: 200, contentType: "application/octet-stream", header: header, body: body}
 }

@@ -81,7 +81,7 @@ func newLoop(s *Server, index int) *loop {
 	l.gate.loop = l
 	l.acks.loop = l
 	l.events.loop = l
-	l.kv.loop = l
+	l.kv = keyValues{loop: l, value: newKVValue(l)}
 	share := s.broker.Options().Memory.Share(forwardedBytesMax) / s.broker.Loops()
 	l.forwarder = loopForwarder{loop: l, bytesMax: share}
 	l.held = heldRequests{loop: l, waiting: map[*heldRequest]struct{}{}}

@@ -76,6 +76,7 @@ const (
 
 	pCAS
 	pTTL
+	pIncrement
 	pRaw
 	pWatch
 	pPrefix
@@ -197,12 +198,13 @@ var paramTable = [paramCount]struct {
 	pCompress:  {"compress", asCodec()},
 
 	// Of keys and values.
-	pCAS:    {"cas", asNumber(1<<63-1, func(a *args, n uint64) { a.cas = n })},
-	pTTL:    {"ttl_ms", asDuration(0, wire.TTLMsMax, func(a *args, ms uint64) { a.ttlMs = ms })},
-	pRaw:    {"raw", asBool(func(a *args, on bool) { a.raw = on })},
-	pWatch:  {"watch", asBool(func(a *args, on bool) { a.watch = on })},
-	pPrefix: {"prefix", asBytes(0, engine.KVKeyBytesMax, func(a *args, v []byte) { a.prefix = v })},
-	pAfter:  {"after", asBytes(0, engine.KVKeyBytesMax, func(a *args, v []byte) { a.after = v })},
+	pCAS:       {"cas", asNumber(1<<63-1, func(a *args, n uint64) { a.cas = n })},
+	pTTL:       {"ttl_ms", asDuration(0, wire.TTLMsMax, func(a *args, ms uint64) { a.ttlMs = ms })},
+	pIncrement: {"increment", as("a whole number of 64 bits, which may be negative", (*args).putIncrement)},
+	pRaw:       {"raw", asBool(func(a *args, on bool) { a.raw = on })},
+	pWatch:     {"watch", asBool(func(a *args, on bool) { a.watch = on })},
+	pPrefix:    {"prefix", asBytes(0, engine.KVKeyBytesMax, func(a *args, v []byte) { a.prefix = v })},
+	pAfter:     {"after", asBytes(0, engine.KVKeyBytesMax, func(a *args, v []byte) { a.after = v })},
 
 	// Of feeds.
 	pToken: {"token", asBytes(1, cursorBytesMax, func(a *args, v []byte) { a.token = v })},

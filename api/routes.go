@@ -73,6 +73,7 @@ func dataRoutes() []route {
 		hot("GET /feed/{topic}/events", feedEvents, read, localOrConfirmed, feedParams),
 		hot("POST /kv/{ns}/{key...}", kvPut, write, leader, kvWriteParams.with(pTTL), gzipped, pipelined),
 		hot("PUT /kv/{ns}/{key...}", kvPut, write, leader, kvWriteParams.with(pTTL), gzipped, pipelined),
+		hot("PATCH /kv/{ns}/{key...}", kvIncrement, write, leader, kvWriteParams.with(pIncrement, pTTL, pIdem), pipelined),
 		hot("GET /kv/{ns}/{key...}", kvGet, read, localOrConfirmed, accepts(pRaw, pHistory, pConsistency)),
 		hot("DELETE /kv/{ns}/{key...}", kvDelete, write, leader, kvWriteParams, pipelined),
 		hot("GET /kv/{ns}/{key...}/meta", kvMeta, read, localOrConfirmed, accepts(pConsistency)),
@@ -357,7 +358,8 @@ func (r *route) textBytesMax() int {
 }
 
 var methods = map[string]httpparse.Method{
-	"GET": httpparse.GET, "POST": httpparse.POST, "PUT": httpparse.PUT, "DELETE": httpparse.DELETE,
+	"GET": httpparse.GET, "POST": httpparse.POST, "PUT": httpparse.PUT, "PATCH": httpparse.PATCH,
+	"DELETE": httpparse.DELETE,
 }
 
 // hot is a route that is served on the loop.

@@ -117,7 +117,7 @@ func issueTicket(l *loop, x *exchange) (reply, error) {
 	case !plainURL.MatchString(q.URL):
 		return reply{}, problem.BadJSON.With("url must be a percent-encoded path and query, without the host")
 	case !known:
-		return reply{}, problem.BadJSON.With("method must be GET, POST, PUT or DELETE")
+		return reply{}, problem.BadJSON.With("method must be GET, POST, PUT, PATCH or DELETE")
 	case ttlMs > wire.TTLMsMax:
 		return reply{}, problem.BadJSON.With("ttl_ms must be at most %d; 0 means no expiry", wire.TTLMsMax)
 	case q.EndStreams && (ttlMs == 0 || method != httpparse.GET):

@@ -251,7 +251,7 @@ func (op *Op) check(l *Loop, c *pendingBatch) error {
 		return problem.CASMismatch.WithCAS(cas)
 	case op.Kind != OpPut:
 	case !kv.HasCapacity(op.Key.Bucket, roundChangesMax): // even one that exists may be gone when it is encoded
-		return kvError(engine.ErrKVLimit, 0)
+		return kvError(engine.ErrKVLimit, engine.KVResult{})
 	case cas == 0:
 		return l.broker.MayGrow()
 	}

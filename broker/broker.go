@@ -14,6 +14,7 @@ import (
 	"ayder/internal/budget"
 	"ayder/internal/clock"
 	"ayder/internal/metrics"
+	"ayder/internal/recordcache"
 	"ayder/internal/slow"
 	"ayder/netpoll"
 	"ayder/raftlog"
@@ -31,6 +32,7 @@ type Broker struct {
 	claims         claims
 	responseMemory *budget.Semaphore
 	buffers        *budget.Buffers
+	cache          recordcache.Cache
 	waitMemory     *budget.Semaphore // for calls that wait
 	uploads        Uploads
 

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/raftlog"
 )
 
 const (
@@ -57,6 +59,7 @@ type Write struct {
 	Batch   *record.Batch // Park on it before answering; nil: answer now
 	Changed bool          // false: it was so already, or will be with Batch
 	CAS     uint64        // of a key, its new version
+	Integer int64         // that an increment has made
 }
 
 // Put gives a key a value. It may build on a write in flight without waiting for that.
@@ -73,14 +76,46 @@ func (ks *Keys) Put(k Key, value []byte, o engine.KVOptions, condition Condition
 
 func (ks *Keys) put(c *pendingBatch, k Key, value []byte, o engine.KVOptions) (Write, error) {
 	got, err := ks.loop.shard.KV().Put(c.batch, k.Bucket, k.Full, value, o)
+	return ks.stored(c, got, o.TTLMs, err)
+}
+
+// stored follows up on a value that the engine has put into c, or has refused.
+func (ks *Keys) stored(c *pendingBatch, got engine.KVResult, ttlMs uint64, err error) (Write, error) {
 	if err != nil {
-		return Write{}, kvError(err, got.CAS)
+		return Write{}, kvError(err, got)
 	}
-	if o.TTLMs > 0 {
-		ks.checkBy(ks.loop.net.Now() + int64(min(o.TTLMs, 1000))*1e6)
+	if ttlMs > 0 {
+		ks.checkBy(ks.loop.net.Now() + int64(min(ttlMs, 1000))*1e6)
 	}
 	c.messages++
-	return Write{c.batch, true, got.CAS}, nil
+	return Write{c.batch, true, got.CAS, got.Integer}, nil
+}
+
+// Increment adds to the integer that a key holds, like Put. A repeat changes nothing, and gets the first one's result.
+func (ks *Keys) Increment(
+	k Key, inc engine.Increment, read engine.ValueReader, s Session, condition Condition,
+) (Write, error) {
+	l, kv := ks.loop, ks.loop.shard.KV()
+	if inc.InSession = s.Named; inc.Key != nil {
+		found, err := kv.FindIncrement(k.Bucket, k.Full, &inc, l.broker.clock.now())
+		if first := found.First; first.Duplicate {
+			l.counters.Duplicates.Add(1)
+			return Write{Batch: first.Pending, Integer: int64(first.Offset)}, nil
+		}
+		if err := cmp.Or(l.broker.judgeCall(s, found, err), l.broker.Require(raftlog.VersionIncrements)); err != nil {
+			return Write{}, err
+		}
+	}
+	c, err := ks.batchFor(aof.NoData, k, len(inc.Key)+engine.KVIntegerBytesMax, condition)
+	if err != nil {
+		return Write{}, err
+	}
+	ownKey := inc.Key != nil && !s.Named // sessions have their own limit
+	if err := l.broker.MayGrow(); err != nil && (ownKey || kv.Current(c.batch, k.Bucket, k.Full) == 0) {
+		return Write{}, err
+	}
+	got, err := kv.Increment(c.batch, k.Bucket, k.Full, &inc, read)
+	return ks.stored(c, got, inc.TTLMs, err)
 }
 
 // Delete removes a key. Reporting that the key did not exist reveals state, so it waits like a refusal (see
@@ -97,10 +132,10 @@ func (ks *Keys) delete(c *pendingBatch, k Key, o engine.KVOptions) (Write, error
 	l := ks.loop
 	switch got, err := l.shard.KV().Delete(c.batch, k.Bucket, k.Full, o); {
 	case err != nil:
-		return Write{}, kvError(err, got.CAS)
+		return Write{}, kvError(err, got)
 	case got.Changed:
 		c.messages++
-		return Write{c.batch, true, got.CAS}, nil
+		return Write{Batch: c.batch, Changed: true, CAS: got.CAS}, nil
 	}
 	return Write{Batch: l.LastBatch()}, nil
 }
@@ -125,10 +160,14 @@ func LostCAS(current uint64) error {
 		WithCAS(current)
 }
 
-func kvError(err error, current uint64) error {
+func kvError(err error, got engine.KVResult) error {
 	switch {
 	case errors.Is(err, engine.ErrCAS):
-		return problem.CASMismatch.WithCAS(current)
+		return problem.CASMismatch.WithCAS(got.CAS)
+	case errors.Is(err, engine.ErrNotInteger):
+		return problem.NotAnInteger
+	case errors.Is(err, engine.ErrOverflow):
+		return problem.Overflow.With("the key holds %d and was not changed: the sum does not fit 64 bits", got.Integer)
 	case errors.Is(err, engine.ErrKVLimit):
 		return problem.LimitReached.With("%v", err)
 	}

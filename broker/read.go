@@ -10,6 +10,7 @@ import (
 	"ayder/engine"
 	"ayder/internal/invariant"
 	"ayder/internal/record"
+	"ayder/internal/recordcache"
 )
 
 // Reader finds stored messages, those of rocket topics too.
@@ -23,6 +24,9 @@ func ReadProblem(err error) error { return eval.ReadProblem(err) }
 
 // Reader is the loop's own. It must not be asked to block.
 func (l *Loop) Reader() Reader { return l.reader }
+
+// Cache reads single records. Its limit is the server's to set.
+func (b *Broker) Cache() *recordcache.Cache { return &b.cache }
 
 // ReadCost is an estimate of a job's work in the log's files, as a number of bytes.
 //

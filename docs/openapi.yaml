@@ -2936,6 +2936,32 @@ paths:
         '200': {description: Changed, content: {application/json: {schema: {$ref: '#/components/schemas/KVChanged'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
         default: {$ref: '#/components/responses/Error'}
+    patch:
+      operationId: incrementKey
+      tags: [keys]
+      summary: Add to the decimal integer that a key holds, and return the sum
+      description: |
+        A missing key counts as 0. Another value gets 409 `not_an_integer`, and a sum beyond 64 signed bits gets 409 `overflow`.
+        Neither changes anything. The request has no body. Watches see a `put`.
+      x-role: write
+      parameters:
+        - $ref: '#/components/parameters/namespace'
+        - $ref: '#/components/parameters/kv_key'
+        - {name: increment, in: query, required: true, description: may be negative or 0, schema: {type: integer, format: int64}}
+        - {name: ttl_ms, in: query, description: 'expire the key this long after the write, if that creates it; a key that exists keeps its expiry', schema: {type: integer, format: int64, minimum: 0, maximum: 35184372088832}}
+        - {name: idempotency_key, in: query, description: 'a repeat for the same key within the window changes nothing, and returns the first sum', schema: {type: string, minLength: 1, maxLength: 512}}
+        - $ref: '#/components/parameters/session'
+        - $ref: '#/components/parameters/cas'
+        - $ref: '#/components/parameters/key_history'
+        - $ref: '#/components/parameters/if_match'
+        - $ref: '#/components/parameters/if_none_match'
+        - $ref: '#/components/parameters/timeout_ms'
+        - $ref: '#/components/parameters/timing'
+        - $ref: '#/components/parameters/concern'
+      responses:
+        '200': {description: The sum, content: {application/json: {schema: {$ref: '#/components/schemas/KVIncremented'}}}}
+        '307': {$ref: '#/components/responses/Redirect'}
+        default: {$ref: '#/components/responses/Error'}
     get:
       operationId: getKey
       tags: [keys]
@@ -3344,7 +3370,7 @@ paths:
               required: [url]
               properties:
                 url: {type: string, description: 'path and query, percent-encoded'}
-                method: {enum: [GET, POST, PUT, DELETE], default: GET}
+                method: {enum: [GET, POST, PUT, PATCH, DELETE], default: GET}
                 ttl_ms: {type: integer, format: int64, minimum: 0, default: 600000, description: '0: no expiry'}
                 end_streams: {type: boolean, default: false, description: 'for a `GET` that expires: its streams end at the expiry, and a long poll that outlasts it gets 401'}
       responses:
@@ -4835,6 +4861,26 @@ components:
         produce_us: {type: integer, format: int64}
         sync_wait_us: {type: integer, format: int64}
         server_us: {type: integer, format: int64}
+    KVIncremented:
+      type: object
+      required: [ok, value]
+      properties:
+        ok: {type: boolean, x-const: true}
+        value: {type: integer, format: int64}
+        duplicate: {type: boolean, description: "a repeat: `value` is that of the first attempt, and `cas` is absent"}
+        cas: {type: integer, format: int64}
+        history: {$ref: '#/components/schemas/KeyHistory'}
+        sealed: {type: boolean, x-const: true}
+        durable: {type: boolean}
+        mode: {const: sealed}
+        synced: {type: [boolean, 'null']}
+        batch_id: {type: integer, format: int64}
+        acked_nodes: {type: integer, format: int64}
+        recv_parse_us: {type: integer, format: int64}
+        queue_us: {type: integer, format: int64}
+        produce_us: {type: integer, format: int64}
+        sync_wait_us: {type: integer, format: int64}
+        server_us: {type: integer, format: int64}
     KVValue:
       type: object
       required: [value, cas]
@@ -5360,6 +5406,8 @@ components:
             - bad_namespace
             - unknown_key
             - cas_mismatch
+            - not_an_integer
+            - overflow
             - position_mismatch
             - unknown_parameter
             - repeated_parameter

@@ -31,6 +31,8 @@ var (
 	ErrFenced       = errors.New("the partition belongs to another member or was reassigned")
 	ErrCAS          = errors.New("the key's cas does not match")
 	ErrKVLimit      = errors.New("key limit reached in this part of the key-value store")
+	ErrNotInteger   = errors.New("the key does not hold a decimal integer of 64 bits")
+	ErrOverflow     = errors.New("the sum does not fit 64 bits")
 	errSchemaType   = errors.New("a schema's type must be avro, proto or json")
 	ErrSchemaSize   = errors.New(
 		"a schema must have 1 byte to 256 KiB of text and descriptors, and a message name of at most 1024 bytes")

@@ -463,6 +463,15 @@ var kindCases = map[*stateKind]kindCase{
 		live: "1/0@1 2147483649/2@1 2147483649/2@2", // the save has freed the first message and the first record
 		cut:  []string{fmt.Sprintf(lostCommand, 9)},
 	},
+	&incrementKind: {
+		steps: []func(*world){
+			incrementK(Increment{By: 7, Key: []byte("a")}),
+			incrementK(Increment{By: -9, Key: []byte("b")}),
+			incrementK(Increment{By: 1, Key: callKey(1, 1), InSession: true}),
+		},
+		show: showIncrements,
+		live: fmt.Sprintf("%s 0/%d@2", bothMessages, KVBucketOf([]byte("ns"))),
+	},
 	&kvKind: {
 		steps: []func(*world){
 			func(w *world) { w.kvPut("ns", "k", "old", KVOptions{}) },

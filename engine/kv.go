@@ -40,7 +40,7 @@ type KV struct {
 
 	// Scratch space, so that a change does not allocate.
 	head   [kvHeadBytes]byte
-	record record.Record
+	digits [KVIntegerBytesMax]byte
 	key    []byte
 }
 
@@ -81,6 +81,7 @@ type kvBucket struct {
 	base     uint64 // the highest cas of a deleted key that was dropped
 	dead     int    // deleted keys in the tree
 	tree     btree.Tree
+	window   dedupe.Handle // the idempotency keys of increments
 	keys     atomic.Int64  // that live; written by the owner alone
 	memory   atomic.Int64  // the tree's bytes; as keys
 	end      atomic.Uint64 // next, for other goroutines; written by the owner alone

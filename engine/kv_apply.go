@@ -18,7 +18,7 @@ type kvHead struct {
 
 // readKVHead checks all of the record, as nobody looks at it again.
 func readKVHead(r *record.Record) (h kvHead, ok bool) {
-	if len(r.Headers) != kvHeadBytes || !r.HasKey || r.HasIdem {
+	if len(r.Headers) != kvHeadBytes || !r.HasKey {
 		return h, false
 	}
 	le := binary.LittleEndian
@@ -27,7 +27,7 @@ func readKVHead(r *record.Record) (h kvHead, ok bool) {
 	case kvPut:
 		ok = len(r.Value) <= KVValueBytesMax
 	case kvDelete, kvExpire:
-		ok = len(r.Value) == 0 && h.expiry == 0
+		ok = len(r.Value) == 0 && h.expiry == 0 && !r.HasIdem
 	}
 	return h, ok && h.cas > 0
 }
@@ -53,7 +53,11 @@ func (e *Engine) applyKV(sec section) error {
 	it := sec.Records()
 	var r record.Record
 	for it.Read(&r) {
-		if err := k.apply(&r); err != nil {
+		err := k.apply(&r)
+		if err == nil && r.HasIdem {
+			err = k.rememberIncrement(&r, &sec)
+		}
+		if err != nil {
 			return fmt.Errorf("change at offset %d: %w", k.next, err)
 		}
 		k.next++

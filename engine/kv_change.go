@@ -14,6 +14,10 @@ type kvState struct {
 	expiry uint64
 	live   bool
 	batch  *record.Batch // where the change that made it so is in flight, nil: applied
+
+	// The value of a put in flight, for an increment. The log cannot be read for it yet.
+	integer   int64
+	isInteger bool
 }
 
 // kvPendingChange is a key's latest change in flight.
@@ -45,6 +49,7 @@ type KVOptions struct {
 type KVResult struct {
 	CAS     uint64 // of the change; of the key as it is, beside ErrCAS, 0: it does not exist
 	Changed bool   // false: there was nothing to delete
+	Integer int64  // that an increment has made; beside ErrOverflow, that the key holds
 }
 
 // Put gives a key a value with a record in b, which the caller has checked for space. full is AppendKVKey's, and the
@@ -57,14 +62,25 @@ func (kv *KV) Put(b *record.Batch, bucket uint32, full, value []byte, opt KVOpti
 	if err := opt.check(&st); err != nil {
 		return KVResult{CAS: st.clientCAS()}, err
 	}
-	if !st.live && !kv.HasCapacity(bucket, 1) {
-		return KVResult{}, ErrKVLimit
+	if err := kv.checkCapacity(bucket); err != nil && !st.live {
+		return KVResult{}, err
 	}
-	expiry := uint64(0)
-	if opt.TTLMs > 0 {
-		expiry = kv.shard.now(b) + opt.TTLMs
+	head := kvHead{kvPut, st.cas + 1, kv.expiryIn(b, opt.TTLMs)}
+	return KVResult{CAS: k.change(b, &record.Record{Key: full, Value: value}, h, head), Changed: true}, nil
+}
+
+func (kv *KV) expiryIn(b *record.Batch, ttlMs uint64) uint64 {
+	if ttlMs == 0 {
+		return 0
 	}
-	return KVResult{k.change(b, full, h, kvPut, st.cas, expiry, value), true}, nil
+	return kv.shard.now(b) + ttlMs
+}
+
+func (kv *KV) checkCapacity(bucket uint32) error {
+	if !kv.HasCapacity(bucket, 1) {
+		return ErrKVLimit
+	}
+	return nil
 }
 
 // HasCapacity reports whether Put will find capacity for a new key in a bucket, even as the last of so many more
@@ -89,7 +105,7 @@ func (kv *KV) Delete(b *record.Batch, bucket uint32, full []byte, opt KVOptions)
 	if !st.live {
 		return KVResult{}, nil
 	}
-	return KVResult{k.change(b, full, h, kvDelete, st.cas, 0, nil), true}, nil
+	return KVResult{CAS: k.remove(b, full, h, kvDelete, st.cas), Changed: true}, nil
 }
 
 // Current is the cas that a change of the key in b would be judged by, 0 if the key does not exist. Like a change it
@@ -108,7 +124,7 @@ func (kv *KV) Expire(b *record.Batch, bucket uint32, full []byte) *record.Batch 
 		return f.batch
 	}
 	if it := k.tree.Get(full); it != nil && !it.Dead {
-		k.change(b, full, h, kvExpire, it.CAS, 0, nil)
+		k.remove(b, full, h, kvExpire, it.CAS)
 	}
 	return b
 }
@@ -125,7 +141,7 @@ func (kv *KV) ExpireDue(b *record.Batch, now uint64, most int) (n int) {
 			}
 			h := dedupe.Sum(key)
 			if _, ok := kv.pending[h]; !ok {
-				k.change(b, key, h, kvExpire, it.CAS, 0, nil)
+				k.remove(b, key, h, kvExpire, it.CAS)
 				n++
 			}
 			return true
@@ -153,7 +169,7 @@ func (st *kvState) clientCAS() uint64 {
 func (k *kvBucket) current(b *record.Batch, full []byte, h dedupe.Hash) kvState {
 	st := k.state(full, h)
 	if st.live && isDue(st.expiry, k.owner.shard.now(b)) {
-		st = kvState{cas: k.change(b, full, h, kvExpire, st.cas, 0, nil), batch: b}
+		st = kvState{cas: k.remove(b, full, h, kvExpire, st.cas), batch: b}
 	}
 	return st
 }
@@ -169,28 +185,32 @@ func (k *kvBucket) state(full []byte, h dedupe.Hash) kvState {
 	return kvState{cas: it.CAS, expiry: it.Expiry, live: !it.Dead}
 }
 
-// change encodes the change that follows the one with cas and returns its own.
-func (k *kvBucket) change(
-	b *record.Batch, full []byte, h dedupe.Hash, op kvOp, cas, expiry uint64, value []byte,
-) uint64 {
+// remove encodes the deletion or expiry that follows the change with cas, and returns its own.
+func (k *kvBucket) remove(b *record.Batch, full []byte, h dedupe.Hash, op kvOp, cas uint64) uint64 {
+	return k.change(b, &record.Record{Key: full}, h, kvHead{op: op, cas: cas + 1})
+}
+
+// change completes the record of a change, encodes it, and returns its cas.
+func (k *kvBucket) change(b *record.Batch, r *record.Record, h dedupe.Hash, head kvHead) uint64 {
 	kv, le := k.owner, binary.LittleEndian
-	cas++
-	kv.head[0] = byte(op)
-	le.PutUint64(kv.head[1:], cas)
-	le.PutUint64(kv.head[9:], expiry)
-	kv.record = record.Record{TimeMs: b.TimeMs, HasKey: true, Key: full, Headers: kv.head[:], Value: value}
+	kv.head[0] = byte(head.op)
+	le.PutUint64(kv.head[1:], head.cas)
+	le.PutUint64(kv.head[9:], head.expiry)
+	r.TimeMs, r.HasKey, r.Headers = b.TimeMs, true, kv.head[:]
 	if k.assigned%kvSectionRecords == 0 {
 		b.EndSection()
 	}
-	b.AppendRecord(k.stream, k.assigned, &kv.record)
-	removed := cas
-	if op == kvPut {
-		removed = kv.pending[h].removed
+	b.AppendRecord(k.stream, k.assigned, r)
+	c := kvPendingChange{offset: k.assigned, removed: head.cas}
+	c.kvState = kvState{cas: head.cas, expiry: head.expiry, live: head.op == kvPut, batch: b}
+	if c.live {
+		c.removed = kv.pending[h].removed
+		c.integer, c.isInteger = ParseInteger(r.Value)
 	}
-	kv.pending[h] = kvPendingChange{kvState{cas, expiry, op == kvPut, b}, k.assigned, removed}
+	kv.pending[h] = c
 	kv.order = append(kv.order, kvPendingRef{h, k.assigned, k.stream.Partition})
 	k.assigned++
-	return cas
+	return head.cas
 }
 
 // renewing reports whether a put is in flight that replaces the applied item before it expired.

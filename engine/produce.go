@@ -146,10 +146,7 @@ func (m *BatchProduce) End() Append {
 		m.p.next.Store(m.p.assigned)
 	}
 	if m.idem != nil {
-		ks := &m.shard.keys
-		ks.mu.Lock()
-		ks.pending[pendingKey{m.p.stream, m.hash}] = pendingProduce{m.batch, m.first, m.count}
-		ks.mu.Unlock()
+		m.shard.keys.addPending(pendingKey{m.p.stream, m.hash}, pendingProduce{m.batch, m.first, m.count})
 	}
 	return Append{Offset: m.first, Count: m.count, Bytes: m.bytes}
 }

@@ -49,10 +49,14 @@ type pendingProduce struct {
 
 // find looks for an earlier produce with the same key.
 func (ks *idempotencyKeys) find(p *Partition, h dedupe.Hash, nowMs uint64) (Append, bool) {
-	if f, ok := ks.pending[pendingKey{p.stream, h}]; ok {
+	return ks.findIn(p.stream, &p.window, h, nowMs)
+}
+
+func (ks *idempotencyKeys) findIn(s record.Stream, window *dedupe.Handle, h dedupe.Hash, nowMs uint64) (Append, bool) {
+	if f, ok := ks.pending[pendingKey{s, h}]; ok {
 		return Append{Offset: f.first, Count: f.count, Duplicate: true, Pending: f.batch}, true
 	}
-	k, ok := ks.windows.Lookup(&p.window, h, nowMs)
+	k, ok := ks.windows.Lookup(window, h, nowMs)
 	if !ok {
 		return Append{}, false
 	}
@@ -131,7 +135,13 @@ func (ks *idempotencyKeys) isPending(k pendingKey) bool {
 	return is
 }
 
-// removePending notes that a session's call is no longer in flight.
+func (ks *idempotencyKeys) addPending(k pendingKey, p pendingProduce) {
+	ks.mu.Lock()
+	defer ks.mu.Unlock()
+	ks.pending[k] = p
+}
+
+// removePending notes that a key is no longer in flight.
 func (ks *idempotencyKeys) removePending(k pendingKey) {
 	ks.mu.Lock()
 	defer ks.mu.Unlock()

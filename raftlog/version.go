@@ -25,6 +25,8 @@ const (
 	VersionGaps Version = 14
 	// VersionArchives has leaders that ask before they erase a tiered topic's archive.
 	VersionArchives Version = 14
+	// VersionIncrements has idempotency keys in the records of the key-value store.
+	VersionIncrements Version = 14
 )
 
 // String returns major.minor.

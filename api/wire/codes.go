@@ -22,7 +22,7 @@ var statuses = map[int][]*problem.Error{
 		problem.SchemaLimit, problem.PipelineExists, problem.PipelineLimit, problem.TopicExists,
 		problem.StreamConflict, problem.StreamClosed, problem.SequenceGap,
 		problem.CASMismatch, problem.UnknownMember, problem.Fenced, problem.Diverged, problem.GroupActive,
-		problem.PageUnknown,
+		problem.PageUnknown, problem.NotAnInteger, problem.Overflow,
 		problem.FewerPartitions, problem.NotClustered, problem.NodeConflict, problem.LimitReached,
 		problem.CompactionConflict, problem.LinkConflict, problem.PositionMismatch, problem.StaleReceipt,
 		problem.ScheduleBusy, problem.Uncertain, problem.PipelineConflict, problem.TierConflict,

@@ -55,7 +55,10 @@ var (
 	UnknownJob       = fromState("unknown_job", "The queue group has no such unfinished job or dead letter")
 	TopicExists      = fromState("topic_exists", "The topic exists with different settings")
 	CASMismatch      = fromState("cas_mismatch", "The key's cas does not match the request")
-	UnknownMember    = fromState("unknown_member",
+	NotAnInteger     = fromState("not_an_integer",
+		"The key's value is no decimal integer of 64 bits, so it was not changed; put a number, or delete the key")
+	Overflow      = fromState("overflow", "The sum does not fit a signed integer of 64 bits, so the key was not changed")
+	UnknownMember = fromState("unknown_member",
 		"The member is not in the group: stop processing its partitions and join again")
 	StaleReceipt = fromState("stale_receipt",
 		"The job has had a verdict already, or has since been handed out again, given up or cancelled")

@@ -40,7 +40,7 @@ var (
 	ordinaryRoutes = routeList(`
 		POST /broker/topics/{topic}/produce, POST /broker/topics/{topic}/produce-ndjson, POST /cloudevents/{topic},
 		POST /broker/atomic, POST /broker/commit, POST /broker/tickets,
-		POST /kv/{ns}/{key...}, PUT /kv/{ns}/{key...}, DELETE /kv/{ns}/{key...},
+		POST /kv/{ns}/{key...}, PUT /kv/{ns}/{key...}, PATCH /kv/{ns}/{key...}, DELETE /kv/{ns}/{key...},
 		POST /broker/groups/{group}/heartbeat, POST /broker/groups/{group}/poll, POST /broker/groups/{group}/commit,
 		POST /broker/groups/{group}/join, POST /broker/groups/{group}/leave,
 		POST /broker/sql, POST /broker/query, POST /broker/join, POST /broker/search, POST /broker/schemas,
