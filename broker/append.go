@@ -6,6 +6,7 @@ import (
 	"ayder/engine"
 	"ayder/internal/binarypage"
 	"ayder/internal/record"
+	"ayder/raftlog"
 )
 
 // PartitionOfKey returns which of n partitions gets the messages with this key.
@@ -108,6 +109,7 @@ func (a Appender) AppendAll(
 	if a.pending == nil {
 		all, err = a.loop.shard.Rockets().Begin(p, uint32(count), o, a.loop.broker.clock.tick())
 	} else {
+		o.OneSection = a.loop.broker.Require(raftlog.VersionSmallSections) != nil
 		all, got, err = a.loop.shard.BeginProduce(a.pending.batch, p, uint32(count), idem, len(idem) > 0, o)
 	}
 	switch c := a.compressed; {

@@ -96,7 +96,8 @@ func (ks *Keys) Increment(
 	k Key, inc engine.Increment, read engine.ValueReader, s Session, condition Condition,
 ) (Write, error) {
 	l, kv := ks.loop, ks.loop.shard.KV()
-	if inc.InSession = s.Named; inc.Key != nil {
+	inc.InSession = s.Named
+	if inc.Key != nil {
 		found, err := kv.FindIncrement(k.Bucket, k.Full, &inc, l.broker.clock.now())
 		if first := found.First; first.Duplicate {
 			l.counters.Duplicates.Add(1)

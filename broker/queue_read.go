@@ -8,6 +8,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/internal/recordcache"
 )
 
 // queueMessages are the messages that a queue group has read ahead, encoded as in the log. Without them each take of
@@ -147,7 +148,7 @@ func (q *Queue) message(ref engine.QueueRef, isNew bool, wanted int, nowMs uint6
 		return c.decode(c.due[ref]), nil
 	case !isNew:
 		var due map[engine.QueueRef]copiedRow
-		due, err = readSome(r, q.group.Dispatcher().Due(nowMs, min(wanted, engine.QueueRunMax)), false)
+		due, err = q.loop.broker.readSome(r, q.group.Dispatcher().Due(nowMs, min(wanted, engine.QueueRunMax)), false)
 		if m = c.decode(due[ref]); m != nil {
 			c.due = due
 			q.countMessages()
@@ -232,7 +233,7 @@ func (q *Queue) startLoad(ref engine.QueueRef, isNew bool, nowMs uint64, done fu
 		cost = ReadCost(len(others)+1) * q.loop.broker.ReadCost(ref.Stream, ref.Offset, end, 1)
 		job = func(r Reader) (err error) {
 			slices.SortFunc(others, engine.QueueRef.Compare)
-			due, err = readSome(b.waitingOnce(r, evicted), slices.Insert(others, 0, ref), true)
+			due, err = b.readSome(b.waitingOnce(r, evicted), slices.Insert(others, 0, ref), true)
 			if evicted && due[ref].leftOut > 0 {
 				due[ref], err = withValue(r, ref, due[ref])
 			}
@@ -313,9 +314,9 @@ func readAhead(
 }
 
 // readSome copies the first of the messages, and as many of the others as fit queueReadBytes.
-func readSome(r Reader, refs []engine.QueueRef, block bool) (map[engine.QueueRef]copiedRow, error) {
+func (b *Broker) readSome(r Reader, refs []engine.QueueRef, block bool) (map[engine.QueueRef]copiedRow, error) {
 	found, size := map[engine.QueueRef]copiedRow{}, 0
-	return found, readEach(r, refs, block, func(ref engine.QueueRef, m copiedRow) bool {
+	return found, readEach(b.cache.Over(r), refs, block, func(ref engine.QueueRef, m copiedRow) bool {
 		found[ref] = m.own()
 		size += len(m.encoded)
 		return size < queueReadBytes
@@ -324,7 +325,9 @@ func readSome(r Reader, refs []engine.QueueRef, block bool) (map[engine.QueueRef
 
 // readEach visits those of the messages that are there, until visit returns false. Neighbours in refs that lie in one
 // section, in rising order, cost one read.
-func readEach(r Reader, refs []engine.QueueRef, block bool, visit func(engine.QueueRef, copiedRow) bool) error {
+func readEach(
+	r recordcache.Reader, refs []engine.QueueRef, block bool, visit func(engine.QueueRef, copiedRow) bool,
+) error {
 	for more := true; more && len(refs) > 0; {
 		first, done := refs[0], 0
 		_, err := r.Read(first.Stream, first.Offset, first.Offset+1, block, func(sec record.Section) bool {

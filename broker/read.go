@@ -25,7 +25,7 @@ func ReadProblem(err error) error { return eval.ReadProblem(err) }
 // Reader is the loop's own. It must not be asked to block.
 func (l *Loop) Reader() Reader { return l.reader }
 
-// Cache reads single records. Its limit is the server's to set.
+// Cache reads single records. The server gives it its limit.
 func (b *Broker) Cache() *recordcache.Cache { return &b.cache }
 
 // ReadCost is an estimate of a job's work in the log's files, as a number of bytes.

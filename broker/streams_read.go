@@ -160,13 +160,14 @@ func (p *StreamPage) Read(r Reader, block bool, visit func(m *record.Record, cut
 		}
 		return false
 	}
+	cached := p.broker.cache.Over(r)
 	for tries := 0; more && len(p.parts) > 0; {
 		offset, before := p.parts[0].Offset, p.End.Position
 		if offset == engine.LostAppend {
 			p.Skip()
 			continue
 		}
-		switch _, err := r.Read(engine.StreamLog, offset, offset+1, block, section); {
+		switch _, err := cached.Read(engine.StreamLog, offset, offset+1, block, section); {
 		case err != nil && !block:
 			return ErrCold // or damaged, which a blocking read says
 		case err != nil:

@@ -196,10 +196,8 @@ func (k *kvBucket) change(b *record.Batch, r *record.Record, h dedupe.Hash, head
 	kv.head[0] = byte(head.op)
 	le.PutUint64(kv.head[1:], head.cas)
 	le.PutUint64(kv.head[9:], head.expiry)
-	r.TimeMs, r.HasKey, r.Headers = b.TimeMs, true, kv.head[:]
-	if k.assigned%kvSectionRecords == 0 {
-		b.EndSection()
-	}
+	r.TimeMs = b.TimeMs
+	r.HasKey, r.Headers = true, kv.head[:]
 	b.AppendRecord(k.stream, k.assigned, r)
 	c := kvPendingChange{offset: k.assigned, removed: head.cas}
 	c.kvState = kvState{cas: head.cas, expiry: head.expiry, live: head.op == kvPut, batch: b}

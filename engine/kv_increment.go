@@ -94,7 +94,8 @@ func (kv *KV) Increment(
 	}
 	m := record.Record{Key: full, Value: strconv.AppendInt(kv.digits[:0], sum, 10)}
 	if inc.Key != nil {
-		m.HasIdem, m.Idem, m.IsCall = true, inc.Key, inc.InSession
+		m.HasIdem, m.Idem = true, inc.Key
+		m.IsCall = inc.InSession
 		key := pendingKey{k.stream, kv.incrementHash(full, inc.Key)}
 		kv.shard.keys.addPending(key, pendingProduce{b, uint64(sum), 1})
 	}

@@ -36,7 +36,8 @@ func TestParseInteger(t *testing.T) {
 		}
 	}
 	for _, text := range []string{
-		"", " ", "-", "1.0", "1e3", "0x1", "1_0", "1 2", `"1"`, "1-", "٣", "9223372036854775808", strings.Repeat("0", 33),
+		"", " ", "-", "1.0", "1e3", "0x1", "1_0", "1 2", `"1"`, "1-", "٣",
+		"9223372036854775808", strings.Repeat("0", 33),
 	} {
 		if n, ok := ParseInteger([]byte(text)); ok {
 			t.Errorf("%q is %d", text, n)

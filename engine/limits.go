@@ -126,7 +126,6 @@ const (
 	kvFullKeyMax      = NameBytesMax + 1 + KVKeyBytesMax // a key with its namespace
 	kvKeysMax         = 1 << 28                          // keys that live in one bucket
 	kvDeadMax         = 1 << 14                          // tombstones per bucket: 64 MB in all 64, with short keys
-	kvSectionRecords  = 64                               // changes per section: reading one skips those before it
 	kvOrderMin        = 1024                             // changes that were applied before their list is shortened
 	kvKeyBytesMin     = 5                                // a key in a checkpoint
 	kvKeyTypical      = 32                               // bytes of a key in a checkpoint, to begin with

@@ -29,6 +29,9 @@ type ProduceOptions struct {
 	// Of a session's call.
 	InSession bool   // the idempotency key is remembered in its session
 	First     Append // from FindCall
+
+	// OneSection keeps a batch with an idempotency key in one section, for nodes that need the key to cover no more.
+	OneSection bool
 }
 
 // Append says where a produce went, or where its first try went.
@@ -79,6 +82,7 @@ type BatchProduce struct {
 	bytes uint64
 	idem  []byte // what the first record carries, nil without a key
 	call  bool   // idem is a session's
+	whole bool   // see ProduceOptions.OneSection
 	hash  dedupe.Hash
 	nowMs uint64 // of a rocket topic
 }
@@ -110,6 +114,7 @@ func (s *Shard) BeginProduce(
 			return BatchProduce{}, dup, nil
 		}
 		m.idem, m.call = s.keys.encode(count, key), opt.InSession
+		m.whole = opt.OneSection
 	}
 	// After the key: a retry of a write with both is a duplicate, not one that came too late.
 	if err := opt.check(p); err != nil {
@@ -129,7 +134,9 @@ func (m *BatchProduce) Add(r *record.Record) {
 	if m.batch == nil {
 		m.p.rocket.add(m.p, &c, m.nowMs)
 	} else {
+		m.batch.KeepSection = m.whole && m.p.assigned > m.first
 		m.batch.AppendRecord(m.p.stream, m.p.assigned, &c)
+		m.batch.KeepSection = false
 	}
 	m.p.assigned++
 	m.bytes += payload(r)

@@ -104,7 +104,7 @@ func (p *Partition) applyKeys(sec section) error {
 	for r, ok := it.Next(); ok; r, ok = it.Next() {
 		if r.HasIdem {
 			count, key, ok := decodeKey(r.Idem)
-			if !ok || uint64(count) > end-offset {
+			if !ok || (uint64(count) > end-offset && !sec.IsReadSingly()) { // or else its batch is in small sections
 				return fmt.Errorf("idempotency key at offset %d: %w", offset, record.ErrMalformed)
 			}
 			k := dedupe.Entry{Hash: p.owner.keys.hash(key), First: offset, TimeMs: sec.timeMs, Count: count}

@@ -201,9 +201,6 @@ func (st *Streams) log(b *record.Batch, c *streamChange, w *StreamWrite) *Durabl
 	if s == nil {
 		panic("bug: a change of a stream that does not follow from the state")
 	}
-	if st.assigned%kvSectionRecords == 0 {
-		b.EndSection()
-	}
 	st.head = c.appendHead(st.head[:0])
 	b.AppendRecord(StreamLog, st.assigned,
 		&record.Record{TimeMs: c.timeMs, HasKey: true, Key: c.path, Headers: st.head, Value: c.data})

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ayder/internal/recordcache"
 	"ayder/netpoll"
 )
 
@@ -42,4 +43,13 @@ func (m *memoryLimit) count() {
 	case stored <= m.limit-m.limit/10 && m.reached.Swap(false):
 		m.logger.Info("memory is available again", "stored_bytes", stored)
 	}
+}
+
+// cacheLimit gives the cache of records the memory that clients could still fill, and an eighth of their limit besides.
+func (s *Server) cacheLimit() int64 {
+	limit := s.store.memory.limit
+	if limit == 0 {
+		return recordcache.BytesMax
+	}
+	return max(limit-s.storedBytes(), 0) + limit/8
 }

@@ -15,6 +15,7 @@ func (s *Server) observe(m *metrics.Sample) {
 	}
 	m.Log.ColdBytes, m.Log.ColdPlainBytes = log.Compressed()
 	m.Log.ExpandedBytes = log.Expanded().ExpandedBytes
+	m.Log.CacheHits = s.broker.Cache().Stats().Hits
 	stats := log.Stats()
 	m.Log.Writes, m.Log.AppendedBytes = stats.Commits.Load(), stats.AppendedBytes.Load()+stats.PaddingBytes.Load()
 	m.Log.WriteWindow, m.Log.CommitWindow = log.Window().Size(), s.store.window().Size()

@@ -127,6 +127,7 @@ func (s *Server) openParts(exposition *metrics.Exposition) (err error) {
 	}
 	s.broker = broker.New(s.brokerOptions())
 	s.store.memory.stored = s.storedBytes
+	s.broker.Cache().Limit = s.cacheLimit
 	if router := s.secrets.router; router != nil {
 		if err := router.Attach(s.broker); err != nil {
 			return errors.Join(SettingsError{err}, s.store.close())
@@ -165,6 +166,7 @@ func (s *Server) Serve() error {
 	err := l.Serve()
 	stop()
 	s.broker.Abandon() // the node may have been stopped before its loops began
+	s.broker.Cache().Close()
 	s.aborting.Lock()
 	defer s.aborting.Unlock()
 	return errors.Join(err, s.store.close())

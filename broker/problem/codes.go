@@ -57,7 +57,7 @@ var (
 	CASMismatch      = fromState("cas_mismatch", "The key's cas does not match the request")
 	NotAnInteger     = fromState("not_an_integer",
 		"The key's value is no decimal integer of 64 bits, so it was not changed; put a number, or delete the key")
-	Overflow      = fromState("overflow", "The sum does not fit a signed integer of 64 bits, so the key was not changed")
+	Overflow      = fromState("overflow", "The sum does not fit 64 signed bits, so the key was not changed")
 	UnknownMember = fromState("unknown_member",
 		"The member is not in the group: stop processing its partitions and join again")
 	StaleReceipt = fromState("stale_receipt",

@@ -381,6 +381,8 @@ var families = []family{
 		sum(func(c *Counters) uint64 { return c.CompressedPlainBytes.Load() })),
 	counter("batch_decompressed_bytes_total", "Bytes of stored batches that were decompressed for readers.",
 		func(s *Sample) float64 { return float64(s.Log.ExpandedBytes) }),
+	counter("log_cache_hits_total", "Reads of old keys, appends of durable streams and jobs that needed no file.",
+		func(s *Sample) float64 { return float64(s.Log.CacheHits) }),
 	gauge("log_damaged_segments", "Segments that are known to be damaged.",
 		func(s *Sample) float64 { return float64(s.Log.Damaged) }),
 	counter("log_refilled_segments_total", "Damaged segments that were refilled from other nodes.",

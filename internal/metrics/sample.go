@@ -131,6 +131,7 @@ type Log struct {
 	Unerased      uint64 // what the last of them had to keep
 	Failed        bool   // a sync failed: the log has stopped for good
 
+	CacheHits     uint64 // reads of single records that the cache has answered
 	ExpandedBytes uint64 // of batches that were decompressed for readers
 
 	ColdBytes, ColdPlainBytes int64 // size of the compressed segments, and of their originals

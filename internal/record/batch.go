@@ -31,6 +31,8 @@ type Batch struct {
 	// KindBatch.
 	Term uint64
 	Kind Kind
+	// KeepSection is set by the owner while it appends records that must not be divided into small sections.
+	KeepSection bool
 
 	flags    uint8  // of a loaded frame
 	group    uint16 // of a loaded frame
@@ -147,9 +149,9 @@ func (b *Batch) Fits(extra, max int) bool {
 }
 
 // AppendRecord adds r as the message at offset of s. It continues the section before it when
-// that is the same partition's and the offset follows, else it opens a new one.
+// that is the same partition's, the offset follows and the section may grow, else it opens a new one.
 func (b *Batch) AppendRecord(s Stream, offset uint64, r *Record) {
-	if b.open == 0 || b.stream != s || b.next != offset {
+	if b.open == 0 || b.stream != s || b.next != offset || b.mustStaySmall(r) {
 		b.open = b.beginSection(SectionRecords, s, offset, 0)
 		b.stream = s
 	}
@@ -170,8 +172,10 @@ func (b *Batch) AppendRecord(s Stream, offset uint64, r *Record) {
 	le.PutUint32(h, uint32(len(b.buf)-b.open))
 }
 
-// EndSection has the next record begin a section of its own.
-func (b *Batch) EndSection() { b.open = 0 }
+// mustStaySmall reports whether r would make the open section too large for records that are read one at a time.
+func (b *Batch) mustStaySmall(r *Record) bool {
+	return isReadSingly(b.stream, b.buf[b.open+5]) && !b.KeepSection && len(b.buf)-b.open+r.Size() > SmallSectionBytes
+}
 
 // AppendCommand adds a command section with the given body (copied).
 func (b *Batch) AppendCommand(t SectionType, s Stream, base uint64, body []byte) {

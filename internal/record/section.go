@@ -88,6 +88,18 @@ type Section struct {
 	FrameMs uint64 // the time of its frame, if a reader of the log has found it; else 0
 }
 
+// SmallSectionBytes is the size at which a section ends whose records are read one at a time. A read verifies its whole
+// section, and a disk gives no less than this.
+const SmallSectionBytes = 4 << 10
+
+// IsReadSingly reports whether the section's records are mostly read one at a time: the values of keys and the appends
+// of durable streams, which are in topic 0, and jobs that come due in another order than they were written.
+func (s *Section) IsReadSingly() bool { return isReadSingly(s.Stream, s.Flags) }
+
+func isReadSingly(s Stream, sectionFlags uint8) bool {
+	return s.Topic == 0 || sectionFlags&FlagSectionDelay != 0
+}
+
 // SectionIter walks a frame's sections. The zero value is empty.
 //
 // Iterators return values instead of calling back, so that a caller's loop stays a loop and nothing escapes; an error

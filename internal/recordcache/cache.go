@@ -3,6 +3,7 @@ package recordcache
 import (
 	"encoding/binary"
 	"hash/crc32"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -21,14 +22,16 @@ const (
 	indexBytes    = 20             // of the map, for an entry
 	trialDivisor  = 8              // 1/n of a full cache is for entries on trial
 	spareSteps    = 2              // chunks that an addition may evict beyond its own size
-	idleAfter     = 10 * time.Minute
+
+	checkEvery = 250 * time.Millisecond // for a limit that has fallen
+	idleAfter  = 10 * time.Minute       // the memory is given back
 
 	wasRead = 0x80 // in an entry's first byte
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Cache holds nothing until it has a limit. Any goroutine may use it.
+// Cache holds nothing without a Limit. Any goroutine may use it.
 //
 // Entries lie back to back in chunks without pointers, so millions of them cost the collector nothing:
 //
@@ -37,26 +40,28 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // It evicts like S3-FIFO. New entries are on trial. When their chunk is the oldest, those that were read move to the
 // main queue, where they stay while they are read at least once in each round. So a scan pushes out no popular entry.
 type Cache struct {
-	limit, bytes atomic.Int64 // bytes is written under mu
-	shrinking    atomic.Bool
+	// Limit returns the bytes that it may have now, and must not block. Set it before the first read.
+	Limit func() int64
+
+	bytes atomic.Int64 // written under mu
 
 	mu          sync.Mutex
+	limit       int64             // as of the last addition or check
 	index       map[uint32]uint32 // the place of an entry, by the checksum of its name; a collision replaces it
 	indexPeak   int               // entries; a map never shrinks
 	chunks      [][]byte          // by id. They are never reused, so data stays valid after its eviction
 	freeIDs     []uint32
 	trial, main queue
-	name        []byte // scratch
-	used        bool   // since idle was set
-	idle        *time.Timer
+	name        []byte      // scratch
+	idleChecks  int         // since the last use
+	timer       *time.Timer // is set while there is an index
 	stats       Stats
 }
 
 // Stats are a cache's figures.
 type Stats struct {
-	Bytes  int64
-	Hits   uint64
-	Misses uint64 // reads that had to wait for the log
+	Bytes int64
+	Hits  uint64
 }
 
 type queue struct {
@@ -74,32 +79,14 @@ func (c *Cache) Stats() Stats {
 	return c.stats
 }
 
-// SetLimit does not block: what is beyond the limit is evicted in the background.
-func (c *Cache) SetLimit(bytes int64) {
-	c.limit.Store(min(bytes, BytesMax))
-	if c.isOver() && !c.shrinking.Swap(true) {
-		go c.shrink()
-	}
-}
-
-func (c *Cache) shrink() {
-	for c.isOver() {
-		c.mu.Lock()
-		c.evict()
-		c.mu.Unlock()
-	}
-	c.shrinking.Store(false)
-}
-
 // Close frees the memory, and stops the timer.
 func (c *Cache) Close() {
-	c.limit.Store(0)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.clear()
 }
 
-func (c *Cache) isOver() bool { return c.bytes.Load() > c.limit.Load() }
+func (c *Cache) isOver() bool { return c.bytes.Load() > c.limit }
 
 // get returns data that must not be changed.
 func (c *Cache) get(s record.Stream, offset uint64) (data []byte, ok bool) {
@@ -113,7 +100,7 @@ func (c *Cache) get(s record.Stream, offset uint64) (data []byte, ok bool) {
 		return nil, false
 	}
 	entry[0] |= wasRead
-	c.used = true
+	c.idleChecks = 0
 	c.stats.Hits++
 	_, data, _ = split(entry)
 	return data, true
@@ -148,9 +135,8 @@ func (c *Cache) put(s record.Stream, offset uint64, data []byte, wanted bool) {
 	flags := byte(0)
 	if wanted {
 		flags = wasRead
-		c.stats.Misses++
 	}
-	if !c.admits(len(data)) || c.find(s, offset) != nil {
+	if c.find(s, offset) != nil {
 		return
 	}
 	if !c.isOver() {
@@ -161,19 +147,28 @@ func (c *Cache) put(s record.Stream, offset uint64, data []byte, wanted bool) {
 	}
 }
 
-// admits reports whether so many bytes would stay on trial for a while.
-func (c *Cache) admits(bytes int) bool { return int64(bytes) < c.limit.Load()/trialDivisor }
+// trialBytes takes the limit anew, and returns how much can be on trial in any case.
+func (c *Cache) trialBytes() int {
+	if c.Limit == nil {
+		return 0
+	}
+	limit := min(max(c.Limit(), 0), BytesMax)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.limit = limit
+	return int(limit / trialDivisor)
+}
 
 func (c *Cache) add(q *queue, flags byte, name, data []byte) {
 	if c.index == nil {
-		c.index, c.idle = map[uint32]uint32{}, time.AfterFunc(idleAfter, c.clearIfIdle)
+		c.index, c.timer = map[uint32]uint32{}, time.AfterFunc(checkEvery, c.check)
 	}
 	id := c.chunkFor(q, 1+len(name)+binary.MaxVarintLen32+len(data))
 	chunk := c.chunks[id]
 	c.index[crc32.Checksum(name, castagnoli)] = id<<chunkBits | uint32(len(chunk))
 	chunk = append(append(chunk, flags|byte(len(name))), name...)
 	c.chunks[id] = append(binary.AppendUvarint(chunk, uint64(len(data))), data...)
-	c.indexPeak, c.used = max(c.indexPeak, len(c.index)), true
+	c.indexPeak, c.idleChecks = max(c.indexPeak, len(c.index)), 0
 	c.count()
 }
 
@@ -189,7 +184,8 @@ func (c *Cache) chunkFor(q *queue, size int) (id uint32) {
 		id, c.chunks = uint32(len(c.chunks)), append(c.chunks, nil)
 	}
 	if shared {
-		size, q.open, q.hasOpen = chunkBytes, id, true
+		size = chunkBytes
+		q.open, q.hasOpen = id, true
 	}
 	c.chunks[id] = slices.Grow([]byte(nil), size) // whose capacity is all that was allocated
 	q.ids, q.bytes = append(q.ids, id), q.bytes+cap(c.chunks[id])
@@ -199,7 +195,7 @@ func (c *Cache) chunkFor(q *queue, size int) (id uint32) {
 // evict takes the oldest chunk out of a queue, and moves the entries that were read to the end of the main one.
 func (c *Cache) evict() {
 	q := &c.main
-	if len(q.ids) == 0 || int64(c.trial.bytes) > c.limit.Load()/trialDivisor {
+	if len(q.ids) == 0 || int64(c.trial.bytes) > c.limit/trialDivisor {
 		q = &c.trial
 	}
 	if len(q.ids) == 0 {
@@ -230,7 +226,7 @@ func (c *Cache) count() { c.bytes.Store(int64(c.trial.bytes + c.main.bytes + c.i
 
 func (c *Cache) clear() {
 	if c.index != nil {
-		c.idle.Stop()
+		c.timer.Stop()
 	}
 	c.index, c.indexPeak = nil, 0
 	c.chunks, c.freeIDs = nil, nil
@@ -238,14 +234,27 @@ func (c *Cache) clear() {
 	c.count()
 }
 
-// clearIfIdle gives the memory back once nobody reads old records any more.
-func (c *Cache) clearIfIdle() {
+// check follows a limit that has fallen, and empties a cache that nobody reads.
+func (c *Cache) check() {
+	c.trialBytes()
+	for c.evictIfOver() {
+		runtime.Gosched() // for those who wait for the lock
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.used || c.index == nil {
+	c.idleChecks++
+	if c.index == nil || time.Duration(c.idleChecks)*checkEvery > idleAfter {
 		c.clear()
-		return
+	} else {
+		c.timer.Reset(checkEvery)
 	}
-	c.used = false
-	c.idle.Reset(idleAfter)
+}
+
+func (c *Cache) evictIfOver() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.isOver() {
+		c.evict()
+	}
+	return c.isOver()
 }

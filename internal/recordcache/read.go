@@ -17,43 +17,51 @@ type Reader interface {
 	Read(s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool) (next uint64, err error)
 }
 
-// Section visits a section that has the record at an offset, if the log still has that. The section is valid during the
-// call, and may have other records too. Without block it returns the errors of such a Read.
-func (c *Cache) Section(r Reader, s record.Stream, offset uint64, block bool, visit func(record.Section)) error {
-	if data, ok := c.get(s, offset); ok {
+// Over returns a Reader for one record at a time. It visits at most one section, which may have just that record.
+func (c *Cache) Over(log Reader) Reader { return cachedReader{c, log} }
+
+type cachedReader struct {
+	cache *Cache
+	log   Reader
+}
+
+func (r cachedReader) Read(
+	s record.Stream, offset, _ uint64, block bool, visit func(record.Section) bool,
+) (next uint64, err error) {
+	if data, ok := r.cache.get(s, offset); ok {
 		frameMs, n := binary.Uvarint(data)
 		visit(record.Section{
 			Type: record.SectionRecords, Stream: s, Base: offset, Count: 1, Body: data[n:], FrameMs: frameMs,
 		})
-		return nil
+		return offset + 1, nil
 	}
-	_, err := r.Read(s, offset, offset+1, block, func(sec record.Section) bool {
-		if block {
-			var data []byte
-			c.keep(&sec, offset, func(m *record.Record) []byte {
-				data = m.AppendTo(binary.AppendUvarint(data[:0], sec.FrameMs))
-				return data
-			})
-		}
-		visit(sec)
-		return false
+	if !block { // what is found without waiting is in memory already
+		return r.log.Read(s, offset, offset+1, false, visit)
+	}
+	return r.log.Read(s, offset, offset+1, true, func(sec record.Section) bool {
+		var data []byte
+		r.cache.keep(&sec, offset, func(m *record.Record) []byte {
+			data = m.AppendTo(binary.AppendUvarint(data[:0], sec.FrameMs))
+			return data
+		})
+		return visit(sec)
 	})
-	return err
 }
 
 // keep adds a form of the wanted record, and of its neighbours if there is room for all of them.
 func (c *Cache) keep(sec *record.Section, wanted uint64, form func(*record.Record) []byte) {
-	it, all := sec.Records(), c.admits(len(sec.Body))
+	it, room := sec.Records(), c.trialBytes()
+	all := len(sec.Body) < room
 	var m record.Record
 	for offset := sec.Base; (all || offset <= wanted) && it.Read(&m); offset++ {
-		if all || offset == wanted {
+		if all || (offset == wanted && m.Size() < room) {
 			c.put(sec.Stream, offset, form(&m), offset == wanted)
 		}
 	}
 }
 
 // Values reads the records of streams of which nothing but values is wanted, so that the cache holds more of them.
-// Section must not be used for those streams. A Values belongs to one goroutine, and a read allocates nothing.
+// Over must not be used for those streams. A Values belongs to one goroutine, and a read allocates nothing.
 type Values struct {
 	cache  *Cache
 	visit  func(value []byte)
@@ -71,7 +79,7 @@ func (c *Cache) Values(visit func(value []byte)) *Values {
 	return v
 }
 
-// Read is like Cache.Section.
+// Read visits the value at an offset, if the log still has it. Without block it returns the errors of such a Read.
 func (v *Values) Read(r Reader, s record.Stream, offset uint64, block bool) error {
 	if value, ok := v.cache.get(s, offset); ok {
 		v.visit(value)

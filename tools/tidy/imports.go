@@ -59,7 +59,7 @@ var arrows = map[string][]string{
 		"api/...", "broker", "broker/problem", "engine", "netpoll", "httpparse", "internal/auth",
 		"internal/jsonscan", "internal/metrics", "internal/record", "internal/timing", "internal/recordbatch",
 		"internal/slow", "internal/budget", "internal/warn", "internal/units", "internal/binarypage",
-		"internal/fileformat", "internal/textfile", "internal/audit",
+		"internal/fileformat", "internal/textfile", "internal/audit", "internal/recordcache",
 	},
 	"api/plain": {
 		"api/durable", "api/wire", "broker/...", "engine", "aof", "raftlog", "netpoll", "docs", "push", "link",
@@ -127,6 +127,7 @@ var arrows = map[string][]string{
 		"broker/eval", "broker/problem", "broker/internal/...", "engine", "aof", "raftlog", "netpoll",
 		"internal/auth", "internal/budget", "internal/clock", "internal/metrics", "internal/record", "internal/slow",
 		"internal/health", "internal/congestion", "internal/audit", "query", "query/schema", "internal/binarypage",
+		"internal/recordcache",
 	},
 	"broker/eval": {
 		"broker/problem", "engine", "netpoll", "internal/budget", "internal/headerjson", "internal/codec",

@@ -16,6 +16,7 @@ const (
 	stripeBytes      = 4 << 20 // at which a stripe ends; the table can list those of the largest segment
 	stripeBytesMax   = stripeBytes + disk.BlockBytes + record.FrameBytesMax
 	blockBytes       = 64 << 10 // at which a block of one stream ends
+	smallBlockBytes  = 6 << 10  // the same, if it has records that are read one at a time: two small sections
 	ownBlockBytesMin = 8 << 10  // of a stream in a stripe, from which it shares no block
 	sharedBytes      = 16 << 10 // at which a shared block ends: compressed, it is about a page of the system's cache
 	pageEntries      = 256      // in a page of the directory

@@ -74,7 +74,7 @@ func (s *sorter) note(key uint64, frame, pos, size int) {
 // take removes the sections for a block from a stream, as the run with that number. It leaves no small rest.
 func (s *sorter) take(dst []record.Section, key uint64, run int32) []record.Section {
 	l := s.byStream[key]
-	for had := l.bytes; len(l.sections) > 0 && (had-l.bytes < blockBytes || l.bytes < blockBytes/2); {
+	for had, most := l.bytes, blockBytes; len(l.sections) > 0 && (had-l.bytes < most || l.bytes < most/2); {
 		p := l.sections[0]
 		sec := record.Section{Body: s.mem[p.from:p.to]}
 		l.sections = l.sections[1:]
@@ -83,6 +83,9 @@ func (s *sorter) take(dst []record.Section, key uint64, run int32) []record.Sect
 		if key != othersKey {
 			sec, _ = record.ReadSection(sec.Body) // add has read it
 			sec.FrameMs = record.FrameTimeMs(s.mem[p.frame:])
+			if sec.IsReadSingly() {
+				most = smallBlockBytes
+			}
 		}
 		dst = append(dst, sec)
 	}

@@ -54,9 +54,6 @@ func (s *Segment) AddSums(f *record.Frame) {
 // returning false.
 func (s *Segment) SumImage(mem []byte, pause func(bytes int64) bool) {
 	s.DropSums()
-	if len(s.Runs()) < 2 {
-		return
-	}
 	w, pausedAt := ImageWalker(mem, s.Seed), int64(0)
 	for index := s.First; index <= s.Last; index++ {
 		f, ok, _ := w.Skip(index)
@@ -84,14 +81,14 @@ func (s *Segment) SumImage(mem []byte, pause func(bytes int64) bool) {
 // DropSums forgets what AddSums has noted.
 func (s *Segment) DropSums() { s.sums, s.summed = nil, false }
 
-// needsSums reports whether the sidecar is to have sums. Where all is one stream's, its reader wants whole frames.
+// needsSums reports whether the sidecar is to have sums.
 func (s *Segment) needsSums(runs []*StreamRun) bool {
 	for _, r := range runs {
 		if list := s.sums[r.Stream]; list == nil || len(*list) != r.Heap.n*sumBytes {
 			return false
 		}
 	}
-	return s.summed && len(runs) > 1
+	return s.summed
 }
 
 // sum is that of the entry with this number.
