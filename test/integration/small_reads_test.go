@@ -121,7 +121,8 @@ func TestADelayedJobIsReadWithoutItsBatch(t *testing.T) {
 		const produce = "/broker/topics/t/produce-ndjson?envelope=1&partition=0&idempotency_key=k"
 		s.must("POST", produce, batch.String())
 		s.crash()
-		if r := s.must("POST", produce, batch.String()); !bodyHas(r, `"duplicate":true`, fmt.Sprint(`"count":`, jobs)) {
+		r := s.must("POST", produce, batch.String())
+		if !bodyHas(r, `"duplicate":true`, fmt.Sprint(`"count":`, jobs)) {
 			t.Fatal(&r)
 		}
 		s.must("PUT", "/broker/queues/t/g", `{}`)
@@ -131,7 +132,8 @@ func TestADelayedJobIsReadWithoutItsBatch(t *testing.T) {
 		})
 		age()
 		s.SetClock(s.Now().Add(30 * time.Hour))
-		if s.mustRead(smallReadBytes, "POST", "/broker/queues/t/g/take?wait_ms=9000", fmt.Sprint(`"offset":`, first)) == 0 {
+		due := fmt.Sprint(`"offset":`, first)
+		if s.mustRead(smallReadBytes, "POST", "/broker/queues/t/g/take?wait_ms=9000", due) == 0 {
 			t.Fatal("the job was in memory")
 		}
 	})
