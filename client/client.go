@@ -186,8 +186,8 @@ type Request struct {
 	// Idempotent allows a retry even if an earlier attempt may have taken effect. Other writes are retried only if
 	// the server certainly did nothing.
 	Idempotent bool
-	// AutoKey gives a produce or an atomic write an idempotency key as [Client.Produce] does, unless Query has one. It
-	// implies Idempotent.
+	// AutoKey gives a produce, an atomic write or an increment an idempotency key as [Client.Produce] does, unless
+	// Query has one. It implies Idempotent.
 	AutoKey bool
 	// Shrink, if set, is called when the request is refused as too large. If it makes the request smaller and returns
 	// true, that is sent with the same idempotency key. So the response may be about an earlier, larger attempt.

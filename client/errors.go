@@ -47,6 +47,8 @@ const (
 	ErrUnknownTopic Code = "unknown_topic"
 	ErrUnknownKey   Code = "unknown_key"
 	ErrCASMismatch  Code = "cas_mismatch"
+	ErrNotAnInteger Code = "not_an_integer"
+	ErrOverflow     Code = "overflow"
 	ErrStaleReceipt Code = "stale_receipt"
 	ErrFenced       Code = "fenced"
 	ErrDiverged     Code = "diverged"

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"net/http"
 	"net/url"
@@ -13,7 +14,7 @@ import (
 
 // KV is a namespace of keys and values.
 //
-// Its writes have no idempotency keys, and a second attempt could undo another client's change. So a write whose
+// Puts and deletions have no idempotency keys, and a second attempt could undo another client's change. So one whose
 // response is lost fails with [ErrUncertain]; read the key to see what happened.
 type KV struct {
 	client *Client
@@ -81,16 +82,69 @@ func (kv KV) Update(ctx context.Context, key string, change func([]byte) ([]byte
 	}
 }
 
-func (kv KV) do(ctx context.Context, method, key string, body []byte, options []KeyOption) (e Entry, err error) {
-	if key == "" { // The path would be that of the namespace.
-		return e, errors.New("the key is empty")
+// IncrementOption is a [KeyOption], an [IdempotencyKey] or [ReportDuplicate].
+type IncrementOption interface{ forIncrement() ProduceOption }
+
+func (o KeyOption) forIncrement() ProduceOption     { return ProduceOption{name: o.name, value: o.value} }
+func (o ProduceOption) forIncrement() ProduceOption { return o }
+
+// Increment adds an amount, which may be negative, to a key that holds a decimal integer, and returns the new value.
+// A key that does not exist starts at 0, and only then does a [TTL] apply. After [ErrNotAnInteger] or [ErrOverflow],
+// the key is unchanged.
+//
+// All attempts have the same idempotency key, so the amount is added once. If an [IdempotencyKey] had been used before,
+// nothing is added, and the value is the one that its first use has returned.
+func (kv KV) Increment(ctx context.Context, key string, by int64, options ...IncrementOption) (int64, error) {
+	parameters := []KeyOption{{"increment", strconv.FormatInt(by, 10)}}
+	var all []ProduceOption
+	for _, option := range options {
+		o := option.forIncrement()
+		parameters, all = append(parameters, KeyOption{o.name, o.value}), append(all, o)
 	}
-	q := Request{Method: method, Path: kv.path + "/" + url.PathEscape(key), Query: url.Values{}, Body: body}
+	var result struct {
+		Value     int64
+		Duplicate bool
+	}
+	q, err := kv.request(http.MethodPatch, key, parameters)
+	if err == nil {
+		q.AutoKey = true
+		err = kv.client.DoJSON(ctx, q, &result)
+	}
+	reportDuplicate(all, result.Duplicate && q.Query.Has(keyParameter))
+	if hasCode(err, "method_not_allowed") {
+		err = fmt.Errorf("%w: %w", errNoIncrements{}, err)
+	}
+	return result.Value, err
+}
+
+// errNoIncrements is [ErrOldServer] with the version that an increment needs.
+type errNoIncrements struct{}
+
+func (errNoIncrements) Error() string {
+	return "upgrade the server: an increment needs version 0.9.0 or newer"
+}
+
+func (errNoIncrements) Unwrap() error { return ErrOldServer }
+
+func (kv KV) do(ctx context.Context, method, key string, body []byte, options []KeyOption) (e Entry, err error) {
+	q, err := kv.request(method, key, options)
+	if err != nil {
+		return e, err
+	}
+	q.Body = body
+	err = kv.client.DoJSON(ctx, q, &e)
+	return e, err
+}
+
+func (kv KV) request(method, key string, options []KeyOption) (Request, error) {
+	if key == "" { // The path would be that of the namespace.
+		return Request{}, errors.New("the key is empty")
+	}
+	q := Request{Method: method, Path: kv.path + "/" + url.PathEscape(key), Query: url.Values{}}
 	for _, o := range options {
 		if o.value != "" {
 			q.Query.Set(o.name, o.value)
 		}
 	}
-	err = kv.client.DoJSON(ctx, q, &e)
-	return e, err
+	return q, nil
 }

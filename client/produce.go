@@ -11,7 +11,7 @@ import (
 	"strconv"
 )
 
-// ProduceOption changes one call of Produce, ProduceBatch or Atomic.
+// ProduceOption changes one call of Produce, ProduceBatch, Atomic or [KV.Increment].
 type ProduceOption struct {
 	name, value string // of a query parameter; empty if the option is none
 	duplicate   *bool

@@ -309,6 +309,7 @@ class Client:
     check_offset = _blocking(Calls.check_offset)
     get = _blocking(Calls.get)
     put = _blocking(Calls.put)
+    increment = _blocking(Calls.increment)
     atomic = _blocking(Calls.atomic)
     delete = _blocking(Calls.delete)
     watch = _streaming(Calls._watch)

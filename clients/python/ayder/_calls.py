@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import update_wrapper
 from time import monotonic
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal, SupportsIndex, TypeVar
 
 from ._cluster import PROBE_SECONDS
 from ._consumer import Consuming
@@ -376,6 +376,34 @@ class Calls:
         call = Call("PUT", path_of("kv", namespace, key), query, to_bytes(value), idempotent=False, write=True)
         call.deadline = time_of(deadline)
         return int((await self._transport.do(call))["cas"])
+
+    async def increment(
+        self,
+        namespace: str,
+        key: bytes | str,
+        by: int = 1,
+        *,
+        ttl: float | None = None,
+        idempotency_key: str | None = None,
+        deadline: float | None = None,
+    ) -> int:
+        """Adds to a key that holds a decimal integer, once however often it has to be sent, and returns the new value.
+
+        A missing key starts at 0, and only then does `ttl` apply. Any other value raises ServerError with
+        not_an_integer, and a sum beyond 64 bits with overflow. The key is then unchanged.
+
+        If `idempotency_key` was used before, nothing is added, and the value is the one that its first use returned.
+        """
+        if not isinstance(by, SupportsIndex):
+            raise TypeError(f"the amount must be an int, not {type(by).__name__}")
+        query = {"increment": int(by), "ttl_ms": to_ms(ttl)}
+        call = Call("PATCH", path_of("kv", namespace, key), query, write=True, deadline=time_of(deadline))
+        try:
+            return int((await self._transport.do_once(call, idempotency_key))["value"])
+        except ServerError as error:
+            if error.code != "method_not_allowed":
+                raise
+            raise AyderError(f"upgrade the server: an increment needs version 0.9.0 or newer: {error}") from error
 
     async def delete(
         self,

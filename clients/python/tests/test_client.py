@@ -216,6 +216,13 @@ class ClientTest(unittest.TestCase):
         self.assertEqual(next(changes), ayder.Change("delete", key.encode(), None, cas + 1))
         self.assertEqual(self.client.get("huge", "k"), (b"", HUGE))
 
+    def test_an_increment_adds_one_or_another_integer(self) -> None:
+        self.assertEqual([self.client.increment("lost-count", "k") for _ in range(2)], [1, 2])
+        for wrong in (1.5, "1", None):
+            self.assertRaisesRegex(TypeError, "must be an int", self.client.increment, "lost-count", "k", wrong)
+        self.assertRaisesRegex(ayder.ServerError, "^400 .*increment", self.client.increment, "lost-count", "k", 2**63)
+        self.assertEqual(self.client.get("lost-count", "k"), (b"2", 2))
+
     def test_a_cas_of_another_history_mismatches(self) -> None:
         cas, lost = self.client.put("history", "k", "v"), "1.1.0.otherother"
         self.assertRaises(ayder.CasMismatchError, self.client.put, "history", "k", "x", cas=cas, history=lost)

@@ -18,7 +18,7 @@ import { Rows } from "./rows.js";
 import { runSQL, type SQLOptions, type SQLParam, type SQLResult } from "./sql.js";
 import { type GetTicket, Tickets } from "./tickets.js";
 import { type Topic, type TopicOptions, topicFields, toTopic } from "./topics.js";
-import { type ClientOptions, pathOf, Transport } from "./transport.js";
+import { type Call, type ClientOptions, pathOf, type Query, Transport } from "./transport.js";
 import type { Abortable, Change, Data, Entry, Message, Outcome, Position, Produced, StoredRecord } from "./values.js";
 import * as wire from "./values.js";
 
@@ -54,6 +54,13 @@ export interface PutOptions extends CallOptions {
   /** That of the entry with `cas`. The write then also fails if a restore has taken that entry back. */
   history?: string;
   ttlMs?: number;
+}
+
+export interface IncrementOptions extends CallOptions {
+  /** Applies only if the call creates the key. */
+  ttlMs?: number;
+  /** If it was used before, nothing is added, and the call returns what its first use did. Retries need none. */
+  idempotencyKey?: string;
 }
 
 export interface RequestOptions extends CallOptions {
@@ -251,6 +258,36 @@ export class Client {
     return this.#transport.do(call, (entry: wire.WireEntry) => BigInt(entry.cas));
   }
 
+  /**
+   * Adds to a key that holds a decimal integer, once however often it has to be sent, and returns the new value. A
+   * missing key starts at 0. Any other value throws ServerError with not_an_integer, and a sum beyond 64 bits with
+   * overflow. The key is then unchanged.
+   */
+  async increment(
+    namespace: string,
+    key: string,
+    by: number | bigint = 1,
+    options: IncrementOptions = {},
+  ): Promise<bigint> {
+    if (typeof by !== "number" && typeof by !== "bigint") {
+      throw wire.wrongType("the amount", "a number or a bigint", by);
+    }
+    if (typeof by === "number" && !Number.isSafeInteger(by)) {
+      throw new RangeError(`the amount must be a whole number, and from 2^53 on a bigint, not ${by}`);
+    }
+    const { ttlMs, idempotencyKey } = options;
+    const query = { increment: by, ttl_ms: ttlMs && Math.ceil(ttlMs) };
+    const call = { method: "PATCH", ...limitsOf(options) };
+    const read = ({ value }: { value: wire.Int64 }) => BigInt(value);
+    try {
+      return await this.#doOnce(call, ["kv", namespace, key], query, idempotencyKey, read);
+    } catch (cause) {
+      if (!hasCode(cause, "method_not_allowed")) throw cause;
+      const { message } = cause as ServerError;
+      throw new AyderError(`upgrade the server: an increment needs version 0.9.0 or newer: ${message}`, { cause });
+    }
+  }
+
   /** Deletes a key if it exists. */
   async delete(
     namespace: string,
@@ -267,12 +304,24 @@ export class Client {
   async atomic(ops: readonly Op[], options: Omit<ProduceOptions, "partition"> = {}): Promise<Outcome> {
     if (!Array.isArray(ops)) throw wire.wrongType("the operations", "an array", ops);
     const body = wire.toBody({ ops });
-    const { idempotencyKey } = options;
     const first = Object.values<Op[string]>(ops[0] ?? {})[0];
     const name = (first?.topic ?? first?.namespace)?.toString();
-    const call = { method: "POST", body, name, write: true, session: !idempotencyKey, ...limitsOf(options) };
-    const send = (key: string) =>
-      this.#transport.do({ ...call, path: pathOf(["broker", "atomic"], { idempotency_key: key }) }, wire.toOutcome);
+    const call = { method: "POST", body, name, ...limitsOf(options) };
+    return this.#doOnce(call, ["broker", "atomic"], {}, options.idempotencyKey, wire.toOutcome);
+  }
+
+  /** Makes a write that takes an idempotency key. Without the program's, it gets that of a session. */
+  #doOnce<T, Wire>(
+    call: Omit<Call, "path">,
+    segments: string[],
+    query: Query,
+    idempotencyKey: string | undefined,
+    read: (wire: Wire) => T,
+  ): Promise<T> {
+    const send = (key: string) => {
+      const path = pathOf(segments, { ...query, idempotency_key: key });
+      return this.#transport.do({ ...call, path, write: true, session: !idempotencyKey }, read);
+    };
     return idempotencyKey ? send(idempotencyKey) : this.#appender.sessions.run(send);
   }
 

@@ -1,6 +1,6 @@
 export type { Submission } from "./batch.js";
 export { Failure } from "./batch.js";
-export type { FollowOptions, ProduceOptions, PutOptions, RequestOptions } from "./client.js";
+export type { FollowOptions, IncrementOptions, ProduceOptions, PutOptions, RequestOptions } from "./client.js";
 export { Client } from "./client.js";
 export type { BatchOptions, ConsumeOptions, Consumer, GroupConsumer, Pattern, Topics } from "./consumer.js";
 export type { CallOptions } from "./deadline.js";

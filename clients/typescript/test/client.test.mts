@@ -257,6 +257,16 @@ test("keys", async () => {
   assert.deepEqual(await take(changes, 1), [{ kind: "delete", key, cas: cas + 1n }]);
 });
 
+test("an increment adds one or another exact integer", async () => {
+  assert.deepEqual([await client.increment("lost-count", "k"), await client.increment("lost-count", "k", 2)], [1n, 3n]);
+  for (const wrong of [1.5, 2 ** 53, Number.NaN]) {
+    await assert.rejects(client.increment("lost-count", "k", wrong), /must be a whole number/);
+  }
+  await assert.rejects(client.increment("lost-count", "k", { ttlMs: 1 } as never), /must be a number or a bigint/);
+  await assert.rejects(client.increment("lost-count", "k", 2n ** 63n), /400 .*increment/);
+  assert.equal(await client.increment("lost-count", "k", 2 ** 53 - 2), 2n ** 53n + 1n);
+});
+
 test("a cas of another history mismatches", async () => {
   const lost = { cas: await client.put("history", "k", "v"), history: "1.1.0.otherother" };
   await assert.rejects(client.put("history", "k", "x", lost), CasMismatchError);

@@ -29,6 +29,10 @@ var kvCommands = []command{
 		name: "kv put", args: "NS KEY [VALUE]", count: [2]int{2, 3}, build: kvPut,
 		help: "Set a key to VALUE, or to standard input",
 	},
+	{
+		name: "kv increment", args: "NS KEY", count: [2]int{2, 2}, build: kvIncrement, notes: incrementNotes,
+		help: "Add to a key that holds an integer, and print the new value",
+	},
 	{name: "kv delete", args: "NS KEY", count: [2]int{2, 2}, help: "Delete a key", build: kvDelete},
 	{
 		name: "kv list", args: "NS", count: [2]int{1, 1}, build: kvList,
@@ -111,6 +115,43 @@ func (s *session) value(args []string, file string) ([]byte, error) {
 		return os.ReadFile(file)
 	}
 	return io.ReadAll(s.In)
+}
+
+func kvIncrement(f *pflag.FlagSet) func(*session, []string) error {
+	by := f.String("by", "1", "the `amount` to add, which may be negative") // pflag's integers take 010 for 8
+	ttl := ageFlag(f, "ttl", "if this creates the key, expire it after this long")
+	key := f.String("idempotency-key", "", "running the command again with this key adds nothing")
+	return func(s *session, args []string) error {
+		amount, err := strconv.ParseInt(*by, 10, 64)
+		if err != nil {
+			return usagef("--by %q is not a decimal integer of 64 bits", *by)
+		}
+		query := url.Values{"increment": {strconv.FormatInt(amount, 10)}}
+		if *ttl > 0 {
+			query.Set("ttl_ms", strconv.FormatInt(ttl.Milliseconds(), 10))
+		}
+		if *key != "" {
+			query.Set("idempotency_key", *key)
+		}
+		err = s.printCount(call{method: http.MethodPatch, path: keyPath(args[0], args[1]), query: query, autoKey: true})
+		if refusal(err).Code == "method_not_allowed" {
+			return fmt.Errorf("upgrade the server: an increment needs version 0.9.0 or newer: %w", err)
+		}
+		return err
+	}
+}
+
+// printCount makes an increment, and prints the new value.
+func (s *session) printCount(q call) error {
+	if s.json {
+		return s.printAnswer(q)
+	}
+	var count struct{ Value int64 }
+	if err := s.client.fetch(s.ctx, q, &count); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(s.Out, count.Value)
+	return err
 }
 
 func kvDelete(f *pflag.FlagSet) func(*session, []string) error {

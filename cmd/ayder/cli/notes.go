@@ -62,6 +62,10 @@ const doctorNotes = `A slow request's sizes are those of its body and response a
 compression.
 `
 
+const incrementNotes = `A missing key starts at 0, and retries never count twice. If the key holds anything but a
+decimal integer, or the sum does not fit in 64 bits, nothing changes and the exit code is 5.
+`
+
 const watchNotes = `It resumes after a lost connection. If it has missed changes, it prints the reason, compacted
 or restored, and then every key.
 `
