@@ -2,11 +2,15 @@ package console_test
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"ayder/test/testkit/proc"
+	"ayder/test/testkit/reverseproxy"
 )
 
 // Every view does its job, in a real browser against a real server.
@@ -226,6 +230,40 @@ func TestKeys(t *testing.T) {
 	p.sees("Value (binary)")
 	p.sees("0000  00 01 62 69")
 	p.mustBeClean()
+}
+
+func TestIncrementingAKey(t *testing.T) {
+	p, s := newTab(t), server(t)
+	post(t, s, "/kv/counters/big", "9007199254740990")
+	post(t, s, "/kv/counters/text", "1.5")
+	var losing atomic.Bool // A browser may repeat a request by itself.
+	proxy := reverseproxy.Start(t, s.Addr, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+		if r.Method == http.MethodPatch && losing.Load() {
+			server.ServeHTTP(httptest.NewRecorder(), r)
+			panic(http.ErrAbortHandler)
+		}
+		server.ServeHTTP(w, r)
+	})
+	p.open(strings.TrimPrefix(proxy, "http://"), "dev", "#/kv/counters/text")
+	p.sees("1.5")
+	p.until(`!document.querySelector("main").innerText.includes("Increment")`)
+	p.view("#/kv/counters/big")
+	p.press("Increment")
+	p.fill("Amount", "3")
+	losing.Store(true)
+	p.press("Add")
+	p.sees("The change may or may not have been made.")
+	losing.Store(false)
+	p.press("Add")
+	p.sees("Added; the sum is 9007199254740993.")
+	p.press("Increment")
+	p.fill("Amount", "9223372036854775807")
+	p.press("Add")
+	p.until(`document.querySelector("dialog .notice").checkVisibility()`)
+	p.fill("Amount", "-9007199254740994")
+	p.press("Add")
+	p.sees("Added; the sum is -1.")
+	p.until(`document.querySelector("pre")?.textContent === "-1"`)
 }
 
 func TestLatency(t *testing.T) {

@@ -1,11 +1,11 @@
 // The key-value browser. It lists a namespace by prefix, a page at a time, and shows one key with its value. An edit
-// succeeds only if the key has not changed since it was shown (cas).
+// succeeds only if the key has not changed since it was shown (cas). An integer can also be incremented, whatever it is by then.
 
 import { h, text, field, select, Table } from './dom.js';
 import { address, call, get } from './api.js';
 import { Notice } from './poll.js';
 import { confirm, form } from './dialog.js';
-import { asText, fromBase64, hex, percentEncoded } from './bytes.js';
+import { asText, fromBase64, hex, layOut, percentEncoded } from './bytes.js';
 import { valueView } from './value.js';
 import { bytes, count, duration } from './format.js';
 
@@ -97,9 +97,10 @@ async function showKey({ main, signal, say }, namespace, key) {
   const path = pathOf(namespace, key);
   let entry = null;
   const edit = h('button', { type: 'button', class: 'primary', disabled: true, onclick: () => put({ namespace, key, path, entry, say, done: load }) }, 'Change');
+  const add = h('button', { type: 'button', hidden: true, onclick: () => increment({ key, path, say, done: load }) }, 'Increment');
   const gone = h('button', { type: 'button', class: 'danger', disabled: true, onclick: () => remove({ key, path, entry, say, list }) }, 'Delete');
   main.append(h('p', { class: 'crumb' }, h('a', { href: '#/kv' }, 'Keys'), ' / ', h('a', { href: list }, namespace)),
-    h('div', { class: 'head' }, h('h1', {}, key), h('div', { class: 'actions' }, edit, gone)), notice.node, shown);
+    h('div', { class: 'head' }, h('h1', {}, key), h('div', { class: 'actions' }, edit, add, gone)), notice.node, shown);
   async function load() {
     notice.clear();
     try {
@@ -112,6 +113,7 @@ async function showKey({ main, signal, say }, namespace, key) {
       notice.show(e);
     }
     edit.disabled = gone.disabled = entry === null;
+    add.hidden = entry === null || !/^\s*[+-]?\d+\s*$/.test(atob(entry.base64));
   }
   await load();
 }
@@ -160,6 +162,19 @@ async function write(path, { encoding, value, ttl, guard }, entry) {
   }
   const condition = { cas: { cas: entry?.cas, history: entry?.history }, new: { cas: 0 }, any: {} }[guard.value];
   return inWords(() => call('PUT', path, { query: { ...condition, ttl_ms: ttl.value ? Math.round(Number(ttl.value) * 1000) : undefined }, body }));
+}
+
+// The dialog stays open if the answer is lost. Its idempotency key makes it safe to send the same amount again.
+async function increment({ key, path, say, done }) {
+  const by = h('input', { required: true, value: '1', pattern: '-?[0-9]+', title: 'A whole number, which may be negative', autocomplete: 'off' });
+  const id = crypto.getRandomValues(new Uint32Array(4)).join('-');
+  const got = await form({
+    title: `Increment ${key}`, action: 'Add', content: [field('Amount', by)],
+    submit: () => call('PATCH', path, { query: { increment: by.value, idempotency_key: `console-${id}:${by.value}` }, exact: true }),
+  });
+  if (!got) return;
+  say(`Added; the sum is ${layOut(got.data.value)}.`);
+  await done();
 }
 
 // inWords says what a conflict means.
