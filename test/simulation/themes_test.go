@@ -30,14 +30,14 @@ var anything = theme{name: "anything", nodes: []int{1, 1, 3}}
 var (
 	catchingUp = theme{
 		name: "catching up", nodes: []int{3, 3, 3, 3, 3, 5},
-		work:   "compaction keys errands compressed outer-join",
+		work:   "compaction keys errands compressed outer-join counters",
 		faults: "missed-change transfer checkpoint kill power",
 		drill: "absence absence wipe damage damage last-copy last-copy lost-file sidecar overflow raft-state " +
 			"behind-backup stalled-leader stalled-leader",
 	}
 	handOvers = theme{
 		name: "hand-overs", nodes: []int{3},
-		work:   "bursts claims errands linearizable devices",
+		work:   "bursts claims errands linearizable devices counters",
 		faults: "kill freeze busy transfer reset slow-disk",
 		drill: "workers stranded-leader stranded-leader failed-transfer failed-transfer failed-transfer " +
 			"failed-transfer brief-leader stalled-leader stalled-leader stalled-leader hung-disk kill cut-roll " +
@@ -45,7 +45,7 @@ var (
 	}
 	restores = theme{
 		name: "restores", nodes: []int{1},
-		work:   "retention keys bursts windows",
+		work:   "retention keys bursts windows counters",
 		faults: "rude-store full-store power-in-backup stop behind-backup",
 		drill: "readers restore restore-if-empty harmed-store harmed-store rude-store power-in-backup " +
 			"damage sidecar cut-roll cut-rewrite cut-rewrite erase frozen-member " +
@@ -67,12 +67,12 @@ var themes = []theme{
 	{
 		name: "commits", nodes: []int{1, 1, 3},
 		subject: "background bursts kafka-producer compressed",
-		work:    "background bursts claims linearizable atomic patient",
+		work:    "background bursts claims linearizable atomic patient counters",
 		faults:  "kill power freeze blackout leader-late one-witness slow-disk full-disk eio reset checkpoint grow",
 	},
 	{
 		name: "elections", nodes: []int{3, 3, 3, 5},
-		subject: "claims linearizable errands",
+		subject: "claims linearizable errands counters",
 		work:    "bursts background atomic errands patient",
 		faults:  "power freeze busy transfer isolate cut split one-witness full-disk",
 	},
