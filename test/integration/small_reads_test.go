@@ -155,7 +155,8 @@ func TestRetriesShareOneReadOfTheirCompressedBatch(t *testing.T) {
 			if n == 0 {
 				most = 1 << 20
 			}
-			s.mustRead(most, "POST", "/broker/queues/t/g/take?lease_ms=12h&wait_ms=9000", fmt.Sprintf(`"offset":%d,`, n))
+			due := fmt.Sprintf(`"offset":%d,`, n)
+			s.mustRead(most, "POST", "/broker/queues/t/g/take?lease_ms=12h&wait_ms=9000", due)
 		}
 	})
 }
