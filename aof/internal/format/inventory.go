@@ -138,7 +138,7 @@ func (v *Inventory) add(fsys disk.FS, dir, name string) error {
 	if n, ok := numberIn(name, "", SummarySuffix); ok {
 		v.Summaries = append(v.Summaries, n)
 	}
-	if strings.HasSuffix(name, disk.TmpSuffix) && Owns(name) {
+	if name == ScratchName || (strings.HasSuffix(name, disk.TmpSuffix) && Owns(name)) {
 		v.Leftovers = append(v.Leftovers, path)
 	}
 	return nil

@@ -25,6 +25,9 @@ const (
 // JournalName is the file that lists the steps of a repair. While it exists the log does not open.
 const JournalName = "REPAIRING"
 
+// ScratchName is the file in which compaction keeps what does not fit in memory. It is no part of the log.
+const ScratchName = "compaction" + disk.TmpSuffix
+
 // The kinds of markers: empty files whose names say something about an index of one log.
 const (
 	BeginMarker     = "begin"
