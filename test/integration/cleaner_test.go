@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"ayder/internal/record"
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 	"ayder/test/testkit/cluster"
@@ -248,7 +249,7 @@ func TestATombstoneThatGoesEarlyIsCaught(t *testing.T) {
 	t.Setenv("AYDER_TEST_LONG", "")
 	for test, overlay := range map[string]string{
 		"TestCompactionAgreesWithAMapOnEveryNode": proc.Plant(t,
-			"server/internal/compact/scan.go", "m.Null, hides}", "m.Null, false}"),
+			"server/internal/compact/scan.go", "e.has(hidesOlder)", "false"),
 		"TestAKeyStaysDeletedOnAFollowerThatWasAwayPastItsTombstone": proc.Plant(t,
 			"server/internal/maintenance/tombstones.go", "c.m.Cluster == nil", "true"),
 	} {
@@ -399,6 +400,14 @@ func TestCompactionWithMoreKeysThanMemory(t *testing.T) {
 	}
 	if bytes := cleanerMetric(t, s, "cleaner_list_bytes"); bytes > 256<<10 {
 		t.Errorf("the lists take %v bytes", bytes)
+	}
+	const messageBytes = record.RecordHeaderBytes + len("123456") + len("1")
+	read, scans := cleanerMetric(t, s, "cleaner_read_bytes_total"), cleanerMetric(t, s, "cleaner_scans_total")
+	if read > scans*float64((keys+batch)*messageBytes) {
+		t.Errorf("%v scans have read %v bytes", scans, read)
+	}
+	if strings.Contains(fmt.Sprint(s.Disk().Paths()), "compaction.tmp") {
+		t.Error("the scratch file is left")
 	}
 }
 

@@ -40,17 +40,17 @@ func (l *List) add(offset uint64, limit int) {
 	l.low = append(l.low, uint16(offset))
 }
 
-// with returns a list that also has some sorted offsets.
-func (l *List) with(more []uint64, limit int) *List {
+// with returns a list that also has the offsets of some sorted entries.
+func (l *List) with(more []entry, limit int) *List {
 	both := &List{From: l.From, To: l.To, low: make([]uint16, 0, min(len(l.low)+len(more), limit/2+1))}
 	for offset := range l.from(0) {
-		for ; len(more) > 0 && more[0] < offset; more = more[1:] {
-			both.add(more[0], limit)
+		for ; len(more) > 0 && more[0].offset < offset; more = more[1:] {
+			both.add(more[0].offset, limit)
 		}
 		both.add(offset, limit)
 	}
-	for _, offset := range more {
-		both.add(offset, limit)
+	for _, e := range more {
+		both.add(e.offset, limit)
 	}
 	return both
 }

@@ -4,8 +4,8 @@ package compact
 
 import (
 	"cmp"
+	"errors"
 	"hash/maphash"
-	"maps"
 	"math"
 	"slices"
 	"sync/atomic"
@@ -13,9 +13,6 @@ import (
 	"ayder/aof"
 	"ayder/internal/record"
 )
-
-// KeyBytes is the memory that a scan needs for each key that it holds.
-const KeyBytes = 72
 
 // None stands for no offset.
 const None = math.MaxUint64
@@ -26,8 +23,14 @@ type Options struct {
 	Read  func(map[record.Stream]*aof.Cursor)
 	Bytes *atomic.Uint64 // counts what is read, for a metric
 
+	// Scratch takes the keys that do not fit in memory. If it is nil or fails, partitions are read several times.
+	Scratch Scratch
+	// Apply is given lists that have filled their memory, and removes their dead messages from the files. The next
+	// lists go on where these end.
+	Apply func(map[record.Stream]*List) error
+
 	KeysMax      int // held at once
-	ListBytesMax int // beyond it, a list ends before End
+	ListBytesMax int
 }
 
 // Range is what is scanned of a partition.
@@ -39,8 +42,8 @@ type Range struct {
 
 // Result is what a scan has found in a range.
 type Result struct {
-	Err  error // it could not be read, and the rest means nothing
-	List *List
+	Err  error  // it could not be read, or Apply has failed; the rest means nothing
+	List *List  // of what Apply was not given. Without a scratch file it may end before End, for lack of memory
 	End  uint64 // after the last message
 	Dead bool   // some of the messages are
 
@@ -50,54 +53,37 @@ type Result struct {
 	BlockedBytes uint64 // of all those tombstones, if one of them hides something
 }
 
-// newest is the last message of a key.
-type newest struct {
-	offset    uint64
-	size      uint32
-	part      uint16 // its index in scanner.parts
-	tombstone bool
-	hides     bool // there is an older one
-}
-
 // part is a range that is being scanned.
 type part struct {
 	Range
 	Result
+	index          uint16 // in scanner.parts
 	cursor         aof.Cursor
-	live           []uint64 // of this pass's keys
+	listed         uint64 // all that is live below it has been put in a list
 	tombstoneBytes uint64
 }
 
 type scanner struct {
 	Options
-	parts       []*part
-	seeds       [2]maphash.Seed // random, so that no producer can make keys collide
-	keys        map[[2]uint64]newest
-	keyless     int    // messages, which take memory in the lists
-	first, last uint64 // the hashes of this pass
+	parts     []*part
+	seeds     [2]maphash.Seed
+	keys      table
+	listBytes int
+	applyErr  error
 }
 
-func newScanner(o Options, ranges []Range) *scanner {
-	s := &scanner{Options: o, keys: map[[2]uint64]newest{}, last: math.MaxUint64}
-	s.seeds = [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
-	for _, x := range ranges[:min(len(ranges), math.MaxUint16)] {
-		found := Result{List: &List{From: x.From, To: x.To}, End: x.From, Tombstone: None, Clear: None}
-		s.parts = append(s.parts, &part{Range: x, Result: found})
-	}
-	return s
-}
-
-// Scan reads partitions together, because they share their files. It returns the results of as many of the first as
-// fit in memory. If not even one does, that takes several passes, each over a part of the keys' hashes.
+// Scan reads partitions together, because they share their files. It returns the results of the first, which with a
+// scratch file are all.
 //
 // Live are the newest message of each key, those without a key, and the last one, which readers need in order to reach
 // the end. A tombstone is dead once it is below the horizon and hides nothing: segments are rewritten in no order, so
 // the older message would otherwise come back.
 func Scan(o Options, ranges []Range) (results []Result) {
-	s := newScanner(o, ranges)
-	for s.pass(); s.last != math.MaxUint64 && s.parts[0].Err == nil; s.pass() {
-		clear(s.keys)
-		s.first, s.last = s.last+1, s.last+1+s.last-s.first
+	s := &scanner{Options: o, keys: table{limit: o.KeysMax + 1}}
+	s.seeds = [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
+	if s.begin(ranges); o.Scratch == nil || s.scanOnce() != nil {
+		s.begin(ranges)
+		s.scanInPasses()
 	}
 	for _, p := range s.parts {
 		if p.Clear != None {
@@ -109,84 +95,176 @@ func Scan(o Options, ranges []Range) (results []Result) {
 	return results
 }
 
-func (s *scanner) pass() {
-	cursors := map[record.Stream]*aof.Cursor{}
-	for i, p := range s.parts {
-		p.cursor = aof.Cursor{Next: p.From, End: p.To, Visit: func(sec record.Section) { s.visit(i, p, sec) }}
+func (s *scanner) begin(ranges []Range) {
+	s.keys.empty()
+	s.parts = nil
+	for i, x := range ranges[:min(len(ranges), math.MaxUint16)] {
+		found := Result{List: &List{From: x.From, To: x.To}, End: x.From, Tombstone: None, Clear: None}
+		s.parts = append(s.parts, &part{Range: x, Result: found, index: uint16(i)})
+	}
+}
+
+// scanOnce reads each message once, and spills the table whenever it is full. Its errors are the scratch file's.
+func (s *scanner) scanOnce() (err error) {
+	defer s.Scratch.Remove()
+	file := spill{file: s.Scratch}
+	s.sweep(func(p *part, offset uint64, m *record.Record) {
+		if len(s.keys.entries) == s.KeysMax {
+			if err = file.add(s.keys.entries); err != nil {
+				s.endSweep()
+			}
+			s.keys.empty()
+		}
+		p.Dead = s.keys.put(s.entryOf(p, offset, m)) || p.Dead
+	})
+	switch {
+	case err != nil:
+	case file.runs != nil:
+		err = s.listSpilled(&file)
+	default:
+		for i := range s.keys.entries {
+			s.judge(&s.keys.entries[i])
+		}
+		s.list(s.keys.entries)
+	}
+	s.endLists()
+	return err
+}
+
+func (s *scanner) listSpilled(file *spill) error {
+	memory := s.keys.entries
+	if err := file.add(memory); err != nil {
+		return err
+	}
+	if err := file.merge(memory, s.judge); err != nil {
+		return err
+	}
+	for i := 0; i < len(file.runs) && s.mayApply(); i++ {
+		entries, err := file.load(file.runs[i], memory)
+		if err != nil {
+			return err
+		}
+		s.list(entries)
+	}
+	return nil
+}
+
+// sweep calls note for each message, in ascending order within a partition.
+func (s *scanner) sweep(note func(p *part, offset uint64, m *record.Record)) {
+	cursors, m := map[record.Stream]*aof.Cursor{}, new(record.Record)
+	for _, p := range s.parts {
+		next := p.From
+		p.cursor = aof.Cursor{Next: p.From, End: p.To, Visit: func(sec record.Section) {
+			s.Bytes.Add(uint64(len(sec.Body)))
+			it := sec.Records()
+			for offset := sec.Base; offset < p.cursor.End && it.Read(m); offset++ {
+				if offset >= next {
+					next, p.End = offset+1, max(p.End, offset+1)
+					note(p, offset, m)
+				}
+			}
+			p.Err = cmp.Or(p.Err, it.Err())
+		}}
 		cursors[p.Stream] = &p.cursor
 	}
 	s.Read(cursors)
-	for _, n := range s.keys {
-		s.parts[n.part].judge(n)
-	}
 	for _, p := range s.parts {
 		p.Err = cmp.Or(p.cursor.Err, p.Err)
 		p.To, p.List.To = p.End, min(p.List.To, p.End) // what the first pass has not seen is never judged
-		slices.Sort(p.live)
-		p.List, p.live = p.List.with(p.live, s.ListBytesMax), p.live[:0]
 	}
 }
 
-func (s *scanner) visit(i int, p *part, sec record.Section) {
-	s.Bytes.Add(uint64(len(sec.Body)))
-	var m record.Record
-	it := sec.Records()
-	for offset := sec.Base; offset < p.cursor.End && it.Read(&m); offset++ {
-		if offset < p.From {
-			continue
-		}
-		p.End = max(p.End, offset+1)
-		if m.HasKey {
-			s.note(i, offset, &m)
-		} else if s.first == 0 {
-			p.List.add(offset, s.ListBytesMax)
-			s.keyless++
-		}
-		s.fit()
+func (s *scanner) endSweep() {
+	for _, p := range s.parts {
+		p.cursor.End = 0
 	}
-	p.Err = cmp.Or(p.Err, it.Err())
 }
 
-func (s *scanner) note(i int, offset uint64, m *record.Record) {
-	hash := [2]uint64{maphash.Bytes(s.seeds[0], m.Key)}
-	if hash[0] < s.first || hash[0] > s.last {
-		return
+// entryOf gives a message without a key one of its own.
+func (s *scanner) entryOf(p *part, offset uint64, m *record.Record) entry {
+	e := entry{offset: offset, size: uint32(m.Size()), part: p.index}
+	if !m.HasKey {
+		e.hash = keyHash{offset, maphash.Comparable(s.seeds[0], [2]uint64{offset, uint64(p.index)})}
+		return e
 	}
-	hash[1] = maphash.Bytes(s.seeds[1], m.Key) + uint64(i) // in another partition, it is another key
-	_, hides := s.keys[hash]
-	s.keys[hash] = newest{offset, uint32(m.Size()), uint16(i), m.Null, hides}
-	s.parts[i].Dead = s.parts[i].Dead || hides
+	// In another partition, it is another key.
+	e.hash = keyHash{maphash.Bytes(s.seeds[0], m.Key), maphash.Bytes(s.seeds[1], m.Key) + uint64(p.index)*spread}
+	if m.Null {
+		e.flags = isTombstone
+	}
+	return e
 }
 
-// fit leaves partitions to another scan while memory is short, and in the end hashes to another pass.
-func (s *scanner) fit() {
-	for len(s.parts) > 1 && len(s.keys)+s.keyless > s.KeysMax {
-		n := len(s.parts) / 2
-		for _, p := range s.parts[n:] {
-			s.keyless -= len(p.List.low)
-			p.cursor.End, p.List = 0, nil
-		}
-		s.parts = s.parts[:n]
-		maps.DeleteFunc(s.keys, func(_ [2]uint64, last newest) bool { return int(last.part) >= n })
-	}
-	for len(s.keys) > s.KeysMax { // the width stays a power of two, so the passes add up to all hashes
-		s.last = s.first + (s.last-s.first)/2
-		maps.DeleteFunc(s.keys, func(hash [2]uint64, _ newest) bool { return hash[0] > s.last })
-	}
-}
+// spread is 2⁶⁴ ÷ the golden ratio. It keeps the slots of a key that many partitions have apart.
+const spread = 0x9e3779b97f4a7c15
 
 // judge decides whether the last message of a key stays.
-func (p *part) judge(n newest) {
-	if n.tombstone && n.hides {
-		p.Clear = min(p.Clear, n.offset)
-	}
-	switch {
-	case !n.tombstone:
-	case n.offset >= p.Horizon:
-		p.Tombstone, p.tombstoneBytes = min(p.Tombstone, n.offset), p.tombstoneBytes+uint64(n.size)
-	case !n.hides && n.offset+1 < p.End:
-		p.Dead = true
+func (s *scanner) judge(e *entry) {
+	if int(e.part) >= len(s.parts) { // The scratch file is wrong, as its checksum is about to show.
 		return
 	}
-	p.live = append(p.live, n.offset)
+	p, hides := s.parts[e.part], e.has(hidesOlder)
+	if e.has(isTombstone) && hides {
+		p.Clear = min(p.Clear, e.offset)
+	}
+	switch {
+	case !e.has(isTombstone):
+	case e.offset >= p.Horizon:
+		p.Tombstone, p.tombstoneBytes = min(p.Tombstone, e.offset), p.tombstoneBytes+uint64(e.size)
+	case !hides && e.offset+1 < p.End:
+		e.flags |= isDead
+	}
+	p.Dead = p.Dead || hides || e.has(isDead)
+}
+
+// list adds a table of judged entries to the lists. Tables come in the order of the log, so lists that fill their
+// memory cover a stretch of it for all partitions, and a segment is not copied once for each.
+func (s *scanner) list(entries []entry) {
+	entries = slices.DeleteFunc(entries, func(e entry) bool { return !s.parts[e.part].needsList() })
+	slices.SortFunc(entries, byPosition)
+	for _, e := range entries {
+		if s.listBytes >= s.ListBytesMax {
+			s.apply()
+		}
+		p := s.parts[e.part]
+		p.listed = e.offset + 1
+		if !e.has(isDead) {
+			before := p.List.Bytes()
+			p.List.add(e.offset, math.MaxInt)
+			s.listBytes += p.List.Bytes() - before
+		}
+	}
+}
+
+func (p *part) needsList() bool { return p.Dead && p.Err == nil }
+
+// apply hands the lists over, as far as they are complete, and begins new ones.
+func (s *scanner) apply() {
+	lists := map[record.Stream]*List{}
+	for _, p := range s.parts {
+		if p.listed > p.List.From {
+			p.List.To = p.listed
+			lists[p.Stream], p.List = p.List, &List{From: p.listed, To: p.End}
+		}
+	}
+	s.listBytes = 0
+	if s.mayApply() {
+		s.applyErr = cmp.Or(s.Apply(lists), s.applyErr)
+	}
+}
+
+// mayApply is true after damage too, which must not keep the other segments from being freed.
+func (s *scanner) mayApply() bool { return s.applyErr == nil || errors.Is(s.applyErr, aof.ErrDamaged) }
+
+func (s *scanner) endLists() {
+	if s.applyErr != nil {
+		s.apply()
+	}
+	for _, p := range s.parts {
+		if p.needsList() {
+			p.List, p.Err = p.List.with(nil, math.MaxInt), s.applyErr // without spare capacity, since it is kept
+		} else {
+			p.List.To = p.List.From
+		}
+	}
 }

@@ -1,11 +1,14 @@
 package compact
 
 import (
+	"hash/maphash"
 	"math/rand/v2"
 	"slices"
 	"strconv"
 	"sync/atomic"
+	"syscall"
 	"testing"
+	"unsafe"
 
 	"ayder/aof"
 	"ayder/internal/record"
@@ -70,18 +73,48 @@ func model(all []message, horizon uint64) (live []uint64, clear uint64) {
 	return live, clear
 }
 
-func TestAScanAgreesWithAMapWithinAnyLimits(t *testing.T) {
+// memScratch fails, or returns a wrong bit, at one of its calls.
+type memScratch struct {
+	data           []byte
+	calls, failAt  int
+	silent, closed bool
+	moved          int // bytes
+}
+
+func (m *memScratch) WriteAt(p []byte, off int64) (int, error) {
+	if m.calls++; m.calls == m.failAt && !m.silent {
+		return 0, syscall.ENOSPC
+	}
+	m.data, m.moved = append(m.data, make([]byte, max(int(off)+len(p)-len(m.data), 0))...), m.moved+len(p)
+	return copy(m.data[off:], p), nil
+}
+
+func (m *memScratch) ReadAt(p []byte, off int64) (int, error) {
+	n := copy(p, m.data[off:])
+	m.moved += n
+	if m.calls++; m.calls == m.failAt {
+		p[m.calls*7%n] ^= 4
+	}
+	return n, nil
+}
+
+func (m *memScratch) Remove() { m.closed = true }
+
+func randomTopic(r *rand.Rand) (topic [][]message, ranges []Range, messages int) {
+	for n := range 1 + r.Uint32N(5) {
+		all := partition(r, 1+r.IntN(messagesMax), 1+r.IntN(messagesMax))
+		end := all[len(all)-1].offset + 1
+		topic, messages = append(topic, all), messages+len(all)
+		ranges = append(ranges, Range{Stream: record.Stream{Partition: n}, To: end + 10, Horizon: r.Uint64N(2 * end)})
+	}
+	return topic, ranges, messages
+}
+
+func TestAScanWithoutAFileAgreesWithAMapWithinAnyLimits(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		var topic [][]message
-		var rest []Range
-		messages, passes := 0, 0
-		for n := range 1 + r.Uint32N(5) {
-			all := partition(r, 1+r.IntN(messagesMax), 1+r.IntN(messagesMax))
-			end := all[len(all)-1].offset + 1
-			topic, messages = append(topic, all), messages+len(all)
-			rest = append(rest, Range{Stream: record.Stream{Partition: n}, To: end + 10, Horizon: r.Uint64N(2 * end)})
-		}
+		topic, rest, messages := randomTopic(r)
+		passes := 0
 		o := Options{
 			Read: reading(topic, &passes), Bytes: new(atomic.Uint64),
 			KeysMax: 20 + r.IntN(300*len(topic)), ListBytesMax: 100 + r.IntN(3000),
@@ -97,6 +130,108 @@ func TestAScanAgreesWithAMapWithinAnyLimits(t *testing.T) {
 				t.Fatalf("%d passes for %d messages, with %+v", passes, messages, o)
 			}
 		})
+	}
+}
+
+// without returns the messages that a list leaves.
+func without(all []message, l *List) []message {
+	return slices.DeleteFunc(slices.Clone(all), func(m message) bool { return l.Count(m.offset, m.offset+1) == 0 })
+}
+
+func offsetsOf(all []message) (offsets []uint64) {
+	for _, m := range all {
+		offsets = append(offsets, m.offset)
+	}
+	return offsets
+}
+
+func TestAScanReadsOnceWithinAnyLimits(t *testing.T) {
+	for seed := range uint64(200) {
+		r := rand.New(rand.NewPCG(seed, 1))
+		topic, ranges, messages := randomTopic(r)
+		left, passes, file := slices.Clone(topic), 0, new(memScratch)
+		o := Options{
+			Read: reading(topic, &passes), Bytes: new(atomic.Uint64), Scratch: file,
+			KeysMax: 1 + r.IntN(1<<r.IntN(12)), ListBytesMax: 1 + r.IntN(3000),
+		}
+		o.Apply = func(lists map[record.Stream]*List) error {
+			bytes := 0
+			for s, l := range lists {
+				left[s.Partition], bytes = without(left[s.Partition], l), bytes+l.Bytes()
+			}
+			if bytes < o.ListBytesMax || bytes > o.ListBytesMax+18 {
+				t.Errorf("seed %d: lists of %d bytes, with %+v", seed, bytes, o)
+			}
+			return nil
+		}
+		results := Scan(o, ranges)
+		if passes != 1 || len(results) != len(topic) || file.moved > 4*entryBytes*messages || !file.closed ||
+			(messages <= o.KeysMax && file.calls > 0) {
+			t.Fatalf("seed %d: %d passes and %d bytes of the file for %d messages", seed, passes, file.moved, messages)
+		}
+		for n, found := range results {
+			live, clear := model(topic[n], ranges[n].Horizon)
+			got := offsetsOf(without(left[n], found.List))
+			if found.Err != nil || found.Clear != clear || found.Dead != (len(live) < len(topic[n])) ||
+				!slices.Equal(got, live) {
+				t.Fatalf("seed %d: %+v leaves %v; want %v, clear at %d", seed, found, got, live, clear)
+			}
+		}
+	}
+}
+
+func TestAScratchFileThatFailsOrLiesCostsNoMessage(t *testing.T) {
+	all := partition(rand.New(rand.NewPCG(1, 2)), 100, 60)
+	live, _ := model(all, None)
+	for _, silent := range []bool{false, true} {
+		for call, reached := 1, true; reached; call++ {
+			file := &memScratch{failAt: call, silent: silent}
+			found := Scan(Options{
+				Read: reading([][]message{all}, new(int)), Bytes: new(atomic.Uint64), Scratch: file,
+				KeysMax: 25, ListBytesMax: 1000,
+			}, []Range{{To: None, Horizon: None}})[0]
+			if got := offsetsOf(without(all, found.List)); found.Err != nil || !slices.Equal(got, live) {
+				t.Fatalf("after a fault at call %d: %+v leaves %v, want %v", call, found, got, live)
+			}
+			reached = file.calls >= call
+		}
+	}
+}
+
+// Partitions share segments, which a list for each partition would have copied once for each.
+func TestFullListsGoThroughTheLogInOrder(t *testing.T) {
+	const partitions, keysMax = 8, 40
+	var topic [][]message
+	var ranges []Range
+	for n := range uint32(partitions) {
+		var all []message
+		for i := range messagesMax {
+			all = append(all, message{offset: uint64(i), key: strconv.Itoa(i % 300)})
+		}
+		topic, ranges = append(topic, all), append(ranges, Range{Stream: record.Stream{Partition: n}, To: None})
+	}
+	for _, failure := range []error{nil, aof.ErrDamaged, syscall.ENOSPC} {
+		applied, covered := 0, uint64(0)
+		results := Scan(Options{
+			Read: reading(topic, new(int)), Bytes: new(atomic.Uint64), Scratch: new(memScratch),
+			KeysMax: keysMax, ListBytesMax: 1000,
+			Apply: func(lists map[record.Stream]*List) error {
+				from, to := uint64(None), uint64(0)
+				for _, l := range lists {
+					from, to = min(from, l.From), max(to, l.To)
+				}
+				applied, covered = applied+1, covered+to-from
+				return failure
+			},
+		}, ranges)
+		switch {
+		case results[0].Err != failure, covered > uint64(messagesMax+applied*keysMax/partitions):
+		case failure == syscall.ENOSPC && applied != 1, failure == aof.ErrDamaged && covered < messagesMax:
+		case failure == nil && applied < 3:
+		default:
+			continue
+		}
+		t.Errorf("with %v: %v, and %d lists have covered %d offsets", failure, results[0].Err, applied, covered)
 	}
 }
 
@@ -138,15 +273,25 @@ func mustJudge(t *testing.T, l *List, some []message, live []uint64) {
 }
 
 func TestAScanHoldsNoMoreKeysThanItMay(t *testing.T) {
+	const keysMax = 100
 	ranges := []Range{{To: None}, {Stream: record.Stream{Partition: 1}, To: None}}
-	s := newScanner(Options{KeysMax: 100, Bytes: new(atomic.Uint64)}, ranges)
+	s := &scanner{keys: table{limit: keysMax + 1}, seeds: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}}
+	s.Options = Options{KeysMax: keysMax, Bytes: new(atomic.Uint64), Scratch: new(memScratch)}
 	s.Read = func(cursors map[record.Stream]*aof.Cursor) {
-		for i := range 10_000 {
-			cursors[ranges[i%2].Stream].Visit(message{offset: uint64(i), key: strconv.Itoa(i)}.section())
-			if len(s.keys) == 0 || len(s.keys) > s.KeysMax {
-				t.Fatalf("it holds %d keys", len(s.keys))
+		for i := range 2000 {
+			if c := cursors[ranges[i%2].Stream]; c != nil {
+				c.Visit(message{offset: uint64(i), key: strconv.Itoa(i)}.section())
+			}
+			bytes := cap(s.keys.entries)*int(unsafe.Sizeof(entry{})) + 4*cap(s.keys.slots)
+			if bytes > keysMax*KeyBytes || len(s.keys.entries) > keysMax {
+				t.Fatalf("it holds %d bytes", bytes)
 			}
 		}
 	}
-	s.pass()
+	s.begin(ranges)
+	if err := s.scanOnce(); err != nil {
+		t.Fatal(err)
+	}
+	s.begin(ranges)
+	s.scanInPasses()
 }

@@ -277,7 +277,7 @@ func (c *cleaner) cleanDue() (err error) {
 	}
 	slices.SortFunc(due, func(a, b *partitionState) int { return cmp.Compare(a.Stream.Topic, b.Stream.Topic) })
 	for rest, together := due, len(due); len(rest) > 0; {
-		scans := c.scan(rest[:min(together, len(rest))])
+		scans := c.scan(rest[:min(together, len(rest))], index)
 		for i, p := range rest[:len(scans)] {
 			if failure := c.applyScan(p, scans[i], index); failure != nil {
 				c.stats.failures.Add(1)
@@ -314,13 +314,16 @@ type scanResult struct {
 	refills       uint64
 }
 
-// scan reads as many of the first partitions as fit in memory together.
-func (c *cleaner) scan(partitions []*partitionState) []scanResult {
+// scan reads the partitions together. On a disk that is short of space, that is as many of the first as fit in memory.
+func (c *cleaner) scan(partitions []*partitionState, index uint64) []scanResult {
 	log := c.m.Log
 	scans, ranges := make([]scanResult, len(partitions)), make([]compact.Range, len(partitions))
 	for i, p := range partitions {
 		end, err := c.endOfCleanable(p)
 		floor, _ := c.m.Engine.FloorOf(p.Stream)
+		if err != nil { // or the scan might apply a list with messages that are too young
+			end = floor
+		}
 		u, _ := log.Stream(p.Stream)
 		ranges[i] = compact.Range{Stream: p.Stream, From: floor, To: end, Horizon: p.Horizon}
 		scans[i] = scanResult{
@@ -328,7 +331,7 @@ func (c *cleaner) scan(partitions []*partitionState) []scanResult {
 			missing: u.Next - u.Messages, atMs: c.stampMs(), refills: log.Stats().Refilled.Load(),
 		}
 	}
-	results := c.read(ranges...)
+	results := c.read(index, ranges...)
 	for i, found := range results {
 		if scans[i].Err == nil {
 			scans[i].Result = found
@@ -337,13 +340,23 @@ func (c *cleaner) scan(partitions []*partitionState) []scanResult {
 	return scans[:len(results)]
 }
 
-func (c *cleaner) read(ranges ...compact.Range) []compact.Result {
-	memory := c.m.Memory
-	return compact.Scan(compact.Options{
-		Read:    func(cursors map[record.Stream]*aof.Cursor) { c.m.Log.Sweep(cursors, c.lowOnDisk()) },
-		Bytes:   &c.stats.bytes,
+func (c *cleaner) read(index uint64, ranges ...compact.Range) []compact.Result {
+	log, memory := c.m.Log, c.m.Memory
+	o := compact.Options{
+		Read:  func(cursors map[record.Stream]*aof.Cursor) { log.Sweep(cursors, c.lowOnDisk()) },
+		Bytes: &c.stats.bytes,
+		Apply: func(lists map[record.Stream]*compact.List) error {
+			for s, l := range lists {
+				c.setList(c.partitions[s], &liveList{List: l, index: index, made: c.now})
+			}
+			return c.dropLists()
+		},
 		KeysMax: memory.Share(cleanKeysBytes) / compact.KeyBytes, ListBytesMax: memory.Share(cleanListBytes),
-	}, ranges)
+	}
+	if !log.ShortOfSpace() {
+		o.Scratch = log.NewScratch()
+	}
+	return compact.Scan(o, ranges)
 }
 
 // applyScan takes what a scan has found. When the lists fill their memory, it applies them to the files and goes on
@@ -353,7 +366,7 @@ func (c *cleaner) applyScan(p *partitionState, found scanResult, index uint64) e
 	progress.Missing = found.missing
 	progress.ScannedMs = found.atMs
 	progress.Tombstone = compact.None
-	for ; found.Err == nil; found.Result = c.read(found.Range)[0] {
+	for ; found.Err == nil; found.Result = c.read(index, found.Range)[0] {
 		clear, progress.Tombstone = min(clear, found.Clear), min(progress.Tombstone, found.Tombstone)
 		progress.Scanned, p.blockedBytes = max(found.End, found.To), found.BlockedBytes
 		c.setList(p, nil)
