@@ -29,7 +29,8 @@ func (s *Scratch) path() string { return filepath.Join(s.log.dir, format.Scratch
 func (s *Scratch) WriteAt(p []byte, off int64) (n int, err error) {
 	l := s.log
 	if end := off + int64(len(p)); end > s.size {
-		if s.size = end; l.ShortOfSpace() || l.lacks(end) {
+		s.size = end
+		if l.ShortOfSpace() || l.lacks(end) {
 			return 0, syscall.ENOSPC
 		}
 	}

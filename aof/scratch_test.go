@@ -13,7 +13,7 @@ func (r *rig) hasScratch() bool { return strings.Contains(fmt.Sprint(r.fs.Paths(
 
 func TestAStartRemovesAScratchFile(t *testing.T) {
 	r := newRig(t)
-	r.put(100)
+	r.put(1000)
 	_, err := r.log.NewScratch().WriteAt([]byte("keys"), 0)
 	testkit.Must(t, err)
 	mustEqual(t, r.hasScratch(), true)

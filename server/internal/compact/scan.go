@@ -81,7 +81,8 @@ type scanner struct {
 func Scan(o Options, ranges []Range) (results []Result) {
 	s := &scanner{Options: o, keys: table{limit: o.KeysMax + 1}}
 	s.seeds = [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
-	if s.begin(ranges); o.Scratch == nil || s.scanOnce() != nil {
+	s.begin(ranges)
+	if o.Scratch == nil || s.scanOnce() != nil {
 		s.begin(ranges)
 		s.scanInPasses()
 	}

@@ -82,7 +82,8 @@ type memScratch struct {
 }
 
 func (m *memScratch) WriteAt(p []byte, off int64) (int, error) {
-	if m.calls++; m.calls == m.failAt && !m.silent {
+	m.calls++
+	if m.calls == m.failAt && !m.silent {
 		return 0, syscall.ENOSPC
 	}
 	m.data, m.moved = append(m.data, make([]byte, max(int(off)+len(p)-len(m.data), 0))...), m.moved+len(p)
@@ -92,7 +93,8 @@ func (m *memScratch) WriteAt(p []byte, off int64) (int, error) {
 func (m *memScratch) ReadAt(p []byte, off int64) (int, error) {
 	n := copy(p, m.data[off:])
 	m.moved += n
-	if m.calls++; m.calls == m.failAt {
+	m.calls++
+	if m.calls == m.failAt {
 		p[m.calls*7%n] ^= 4
 	}
 	return n, nil
@@ -149,7 +151,8 @@ func TestAScanReadsOnceWithinAnyLimits(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		topic, ranges, messages := randomTopic(r)
-		left, passes, file := slices.Clone(topic), 0, new(memScratch)
+		left, file := slices.Clone(topic), new(memScratch)
+		passes := 0
 		o := Options{
 			Read: reading(topic, &passes), Bytes: new(atomic.Uint64), Scratch: file,
 			KeysMax: 1 + r.IntN(1<<r.IntN(12)), ListBytesMax: 1 + r.IntN(3000),

@@ -88,7 +88,8 @@ func (s *spill) merge(memory []entry, judge func(*entry)) error {
 		} else {
 			judge(e)
 		}
-		if c.next++; c.next == len(c.held) {
+		c.next++
+		if c.next == len(c.held) {
 			if err := s.advance(c); err != nil {
 				return err
 			}
@@ -160,7 +161,8 @@ func (s *spill) write(entries []entry, at int, sum *uint32) error {
 		if _, err := s.file.WriteAt(b, int64(at)*entryBytes); err != nil {
 			return err
 		}
-		s.buffer, at, *sum = b, at+len(some), crc32.Update(*sum, castagnoli, b)
+		s.buffer = b
+		at, *sum = at+len(some), crc32.Update(*sum, castagnoli, b)
 	}
 	return nil
 }

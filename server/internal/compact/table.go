@@ -77,7 +77,8 @@ func (t *table) put(e entry) bool {
 func (t *table) slotOf(hash keyHash) *uint32 {
 	i, _ := bits.Mul64(hash[1], uint64(len(t.slots)))
 	for t.slots[i] != 0 && t.entries[t.slots[i]-1].hash != hash {
-		if i++; i == uint64(len(t.slots)) {
+		i++
+		if i == uint64(len(t.slots)) {
 			i = 0
 		}
 	}
