@@ -12,7 +12,9 @@ import (
 
 	"ayder/api/wire"
 	"ayder/broker"
+	"ayder/broker/keywatch"
 	"ayder/internal/record"
+	"ayder/test/testkit"
 )
 
 const firstPartition = "/broker/consume/t/g/0?"
@@ -37,11 +39,7 @@ func (f *fixture) awaitScans() {
 	waitFor(f.t, "the scans of keys", func() bool {
 		done := true
 		f.onLoops(func(l *loop) {
-			for _, ix := range l.keyWatches.byTopic {
-				for _, s := range ix.scans {
-					done = done && s.next == s.end() && len(l.keyWatches.woken) == 0
-				}
-			}
+			done = done && !l.keyWatches.Busy()
 		})
 		return done
 	})
@@ -82,12 +80,16 @@ func (r countingReader) Read(
 	return r.Reader.Read(s, offset, end, block, visit)
 }
 
-func TestAMessageIsReadOnlyForThoseWhoWantItsKey(t *testing.T) {
-	var offsets atomic.Uint64
-	f := newFixture(t, "auto", func(o *settings) {
+func newCountingFixture(t *testing.T) (*fixture, *atomic.Uint64) {
+	offsets := new(atomic.Uint64)
+	return newFixture(t, "auto", func(o *settings) {
 		newReader := o.NewReader
-		o.NewReader = func() broker.Reader { return countingReader{newReader(), &offsets} }
-	})
+		o.NewReader = func() broker.Reader { return countingReader{newReader(), offsets} }
+	}), offsets
+}
+
+func TestAMessageIsReadOnlyForThoseWhoWantItsKey(t *testing.T) {
+	f, offsets := newCountingFixture(t)
 	f.create(2)
 	ann := f.follow(firstPartition+"key=ann", wire.EventsType)
 	const others = 100
@@ -252,7 +254,7 @@ func TestKeysAreFoundInColdAndCompactedMessages(t *testing.T) {
 		free := f.holdNextRead(func() { f.putKeyed(0, "other", "gone") })
 		f.putKeyed(0, "ann", "a")
 		f.putKeyed(0, "other", "gone")
-		f.putOthers(0, scanStepMessages)
+		f.putOthers(0, keywatch.StepMessages)
 		f.putKeyed(0, "ann", "b")
 		f.compactAway("gone")
 		free()
@@ -300,7 +302,7 @@ func TestASleepingStreamFollowsItsTopic(t *testing.T) {
 		}
 		f.awaitNoSubscriptions()
 		f.onLoops(func(l *loop) {
-			if len(l.keyWatches.byTopic) > 0 {
+			if !l.keyWatches.Empty() {
 				t.Errorf("loop %d has kept an index", l.index)
 			}
 		})
@@ -311,7 +313,7 @@ func TestAKeyForEverybodyWakesMoreStreamsThanOneTurnDoes(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.create(1)
 	var streams []*live
-	for i := range keyWatchesPerTurn + 2 {
+	for i := range keywatch.NotifiedPerTurn + 2 {
 		streams = append(streams, f.follow(fmt.Sprint(wholeTopic, "any_key=all&any_key=", i), wire.LinesType))
 	}
 	f.putKeyed(0, "all", "a")
@@ -330,5 +332,83 @@ func TestAnyKeysMessageEndsASearchByTime(t *testing.T) {
 	f.expect(200, "POST", "/broker/topics/t/produce?key=ann&ts_ms=2", "after")
 	for _, s := range streams {
 		s.values("after")
+	}
+}
+
+const byPattern = "/broker/consume?pattern=t*&"
+
+func TestAStreamOfAPatternReadsOnlyItsKeys(t *testing.T) {
+	f, offsets := newCountingFixture(t)
+	f.create(2)
+	var streams []*live
+	for _, filter := range []string{"key=ann", "any_key=ann&any_key=all", "key_prefix=an"} {
+		streams = append(streams, f.follow(byPattern+filter, wire.LinesType))
+	}
+	const others = 100
+	f.putOthers(1, others)
+	f.putKeyed(1, "ann", "a")
+	for _, s := range streams {
+		s.values("a")
+	}
+	if got := offsets.Load(); got != uint64(others+1+len(streams)) {
+		t.Errorf("%d messages were read: want each once by the loop, and one by each stream", got)
+	}
+}
+
+func TestASleepingStreamOfAPatternFollowsItsTopics(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		f.create(1)
+		f.putKeyed(0, "ann", "old")
+		s := f.follow(byPattern+"offset=earliest&key=ann", wire.LinesType) // which a loss would end
+		s.values("old")
+		f.putOthers(0, 3)
+		f.awaitScans()
+		f.expect(200, "POST", "/broker/delete-before", `{"topic":"t","partition":0,"before_offset":4}`)
+		f.putKeyed(0, "ann", "after retention")
+		s.values("after retention")
+
+		f.expect(200, "POST", "/broker/topics/t/partitions", `{"partitions":2}`)
+		f.putKeyed(1, "ann", "grown")
+		f.broker.AdvanceTimers(time.Second)
+		s.values("grown")
+
+		f.putOthers(1, 3)
+		f.awaitScans()
+		f.expect(200, "DELETE", "/broker/topics/t", "")
+		f.broker.AdvanceTimers(time.Second)
+		f.create(1)
+		f.putKeyed(0, "ann", "new topic")
+		s.values("new topic")
+
+		f.onLoops(func(l *loop) { l.endStreams(everyStream) })
+		f.awaitNoSubscriptions()
+		f.onLoops(func(l *loop) {
+			if !l.keyWatches.Empty() {
+				t.Errorf("loop %d has kept an index", l.index)
+			}
+		})
+	})
+}
+
+func TestHeartbeatMovesTheIDOfASleepingStreamOfAPattern(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.create(1)
+	s := f.follow(byPattern+"key=ann", wire.EventsType)
+	nextID := func() string {
+		f.broker.AdvanceTimers(patternIDEvery)
+		for {
+			line, err := s.r.ReadString('\n')
+			testkit.Must(t, err)
+			if id := eventID.FindStringSubmatch(line); id != nil {
+				return id[1]
+			}
+		}
+	}
+	nextID()
+	f.putOthers(0, 3)
+	f.awaitScans()
+	f.eachStream(func(s *eventStream) { s.heartbeat(s.conn.loop) })
+	if id := nextID(); !strings.HasPrefix(id, fmt.Sprint(f.broker.Applied(), "-")) {
+		t.Errorf("%s does not cover the last frame", id)
 	}
 }

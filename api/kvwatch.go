@@ -8,6 +8,7 @@ import (
 	"ayder/api/page"
 	"ayder/api/wire"
 	"ayder/broker"
+	"ayder/broker/keywatch"
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/jsonscan"
@@ -20,17 +21,17 @@ import (
 // Overwritten values are eventually reclaimed. A watch that needs one sends the current state instead: a reset event, a
 // put without an id for every key, and a synced event with the id to resume from. A client that disconnects in between
 // gets it all again. Offsets count the changes of all namespaces in the bucket, so a reset may be unnecessary, but is
-// never missed.
+// never missed. A watch sleeps through the changes of other keys, so it is not reset when those are reclaimed.
 type kvWatcher struct {
-	stream       *eventStream
-	subscription broker.Subscription
-	bucket       uint32
-	ns           []byte
-	prefix       []byte         // with the namespace, as the stream has keys
-	next         uint64         // offset of the change to look at next
-	restored     bool           // the client came with an id that is not of this log
-	seen         broker.History // that came with it
-	state        *kvState
+	stream   *eventStream
+	keys     *keywatch.Watch
+	bucket   uint32
+	ns       []byte
+	prefix   []byte         // with the namespace, as the stream has keys
+	next     uint64         // offset of the change to look at next
+	restored bool           // the client came with an id that is not of this log
+	seen     broker.History // that came with it
+	state    *kvState
 }
 
 // kvState is the snapshot being sent to a watcher, and the position reached in it.
@@ -116,16 +117,23 @@ func (w *kvWatcher) history() broker.History {
 // begin sends an id, so that a client can resume if it is disconnected before the first change.
 func (w *kvWatcher) begin(l *loop, s *eventStream) {
 	w.stream = s
-	l.broker.Subscribe(&w.subscription, engine.KVStream(w.bucket), s.notify)
 	if w.restored {
 		w.next = 0 // the client must forget its id, which in time will stand for another change
 		w.reset(l, problem.ReasonRestored)
 	}
+	wanted := []keywatch.Key{{Text: string(w.prefix), IsPrefix: true}}
+	w.keys = l.keyWatches.Watch(engine.KVStream(w.bucket), wanted, "", s.notify)
+	w.keys.AddPartition(w.next)
+	s.write(w.id(l))
+}
+
+// id is the block that resumes the watch where it is.
+func (w *kvWatcher) id(l *loop) []byte {
 	history := w.seen // for as long as the client is ahead of this follower
 	if w.next <= l.engine.KVEnd(w.bucket) {
 		history = w.history()
 	}
-	s.write(appendResumeID(nil, w.next, history))
+	return appendResumeID(nil, w.next, history)
 }
 
 // more sends what there is.
@@ -134,16 +142,27 @@ func (w *kvWatcher) more(l *loop, s *eventStream) {
 		w.begin(l, s)
 	}
 	for s.ready() {
-		end := l.engine.KVEnd(w.bucket)
-		if w.state == nil && w.next >= end {
-			return
+		var end uint64
+		if w.state == nil {
+			if w.next, end = w.keys.Unread(w.bucket, w.next); w.next >= end {
+				return
+			}
 		}
 		w.sendChunk(l, end)
 	}
 }
 
+// skippedTo implements filteringSource. A client that has only a part of the state must get no id.
+func (w *kvWatcher) skippedTo(l *loop) []byte {
+	if w.keys == nil || w.state != nil || !w.stream.ready() {
+		return nil
+	}
+	w.next, _ = w.keys.Unread(w.bucket, w.next)
+	return w.id(l)
+}
+
 // gone forgets the stream.
-func (w *kvWatcher) gone(l *loop) { l.broker.Unsubscribe(&w.subscription) }
+func (w *kvWatcher) gone(*loop) { w.keys.Stop() }
 
 // sendChunk sends a chunk if its data is in memory, or has it built off the loop.
 func (w *kvWatcher) sendChunk(l *loop, end uint64) {

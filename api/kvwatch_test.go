@@ -173,3 +173,60 @@ func TestKVWatchOnAFollower(t *testing.T) {
 		t.Fatal(status, m)
 	}
 }
+
+// neighbourOf returns another namespace of the same bucket.
+func neighbourOf(ns string) string {
+	for i := 0; ; i++ {
+		if other := fmt.Sprint(ns, i); engine.KVBucketOf([]byte(other)) == engine.KVBucketOf([]byte(ns)) {
+			return other
+		}
+	}
+}
+
+func TestAChangeIsReadOnlyForTheWatchesThatWantIt(t *testing.T) {
+	f, offsets := newCountingFixture(t)
+	ann := f.watch("ns?watch=1&prefix=ann/", "")
+	for _, query := range []string{"ns?prefix=bob/", "ns?prefix=ann/x", neighbourOf("ns") + "?prefix="} {
+		f.watch(query+"&watch=1", "")
+	}
+	f.kv("PUT", "ns/nobody", "", 200)
+	f.kv("PUT", "ns/ann%2Fk", "v", 200)
+	wantEvents(t, ann, "1 put ann/k=v@1")
+	f.kv("DELETE", "ns/ann%2Fk", "", 200)
+	wantEvents(t, ann, "2 delete ann/k=@2")
+	f.awaitScans()
+	if got := offsets.Load(); got != 3+2 {
+		t.Errorf("%d changes were read: want each once by the loop, and two by their watch", got)
+	}
+}
+
+func TestReclaimingResetsNoSleepingWatch(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		woken := f.watch("ns?watch=1&prefix=ann", "")
+		resumed := f.follow("/kv/ns?watch=1&prefix=bob", wire.EventsType)
+		for _, value := range []string{"replaced", "replaced", "new"} {
+			f.kv("PUT", "ns/other", value, 200)
+		}
+		f.awaitScans()
+		f.compactAway("replaced")
+		f.kv("PUT", "ns/ann", "a", 200)
+		wantEvents(t, woken, "3 put ann=a@1")
+		f.onLoops(func(l *loop) { l.endStreams(everyStream) })
+		f.kv("PUT", "ns/bob", "b", 200)
+		wantEvents(t, f.watch("ns?watch=1&prefix=bob", resumed.lastID()), "4 put bob=b@1")
+	})
+}
+
+func TestASleepingWatchIsResetIfADeletionIsReclaimedUnseen(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.kv("PUT", "ns/ann-gone", "", 200)
+	f.kv("PUT", "ns/ann", "a", 200)
+	next := f.watch("ns?watch=1&prefix=ann", "")
+	f.log.Set(func(m *memLog) { m.Cold = true })
+	free := f.holdNextRead(func() { f.kv("DELETE", "ns/ann-gone", "", 200) })
+	f.compactAway("ann-gone")
+	free()
+	wantEvents(t, next, " reset =@0", " put ann=a@1", "2 synced =@0")
+	f.kv("DELETE", "ns/ann", "", 200)
+	wantEvents(t, next, "3 delete ann=@2")
+}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ayder/broker"
+	"ayder/broker/keywatch"
 	"ayder/engine"
 	"ayder/internal/record"
 	"ayder/internal/slow"
@@ -37,8 +38,9 @@ type longPoll struct {
 
 // longPolls are those that wait on one loop.
 type longPolls struct {
-	loop    *loop
-	waiting map[*longPoll]struct{}
+	loop       *loop
+	waiting    map[*longPoll]struct{}
+	keyWatches map[*longPoll]*keywatch.Watch // so that other long polls need no field for one
 }
 
 // waitState is what a request keeps while it waits for messages, for memory or for the leader, and is run again.

@@ -5,6 +5,7 @@ import (
 
 	"ayder/api/page"
 	"ayder/broker"
+	"ayder/broker/keywatch"
 	"ayder/engine"
 	"ayder/httpparse"
 	"ayder/internal/invariant"
@@ -33,7 +34,7 @@ type loop struct {
 	movedConns atomic.Int32 // connections that have moved here; their loops count them, so the limit is not exact
 	rendered   int          // bytes of large responses in this turn
 	longPolls  longPolls
-	keyWatches keyWatches
+	keyWatches *keywatch.Set
 	series     allSeries
 	lastPoll   sharedPoll
 	held       heldRequests
@@ -86,9 +87,10 @@ func newLoop(s *Server, index int) *loop {
 	l.forwarder = loopForwarder{loop: l, bytesMax: share}
 	l.held = heldRequests{loop: l, waiting: map[*heldRequest]struct{}{}}
 	l.responder = responder{loop: l, recorder: timing.NewRecorder(len(routeNames))}
-	l.longPolls = longPolls{loop: l, waiting: map[*longPoll]struct{}{}}
+	l.longPolls = longPolls{
+		loop: l, waiting: map[*longPoll]struct{}{}, keyWatches: map[*longPoll]*keywatch.Watch{},
+	}
 	l.series = newAllSeries(l)
-	l.keyWatches = newKeyWatches()
 	return l
 }
 

@@ -9,6 +9,7 @@ import (
 	"ayder/api/plain"
 	"ayder/api/wire"
 	"ayder/broker"
+	"ayder/broker/keywatch"
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/budget"
@@ -32,6 +33,7 @@ type patternSubscriber struct {
 	catalogue  broker.Subscription
 	due        []*tailedPartition // that may have messages, in the order of their turns
 	evicted    evictedTurns
+	byKey      *keywatch.Pattern // if it filters by key
 
 	idTimer broker.Timer
 	idBegun bool   // the next id is on its way
@@ -44,9 +46,10 @@ type patternSubscriber struct {
 type tailedPartition struct {
 	*engine.Partition
 	topic        string
-	subscription broker.Subscription
-	next, end    uint64 // only a stream with until=end has an end
-	owed         uint64 // the next id needs the messages below this; 0: none
+	subscription broker.Subscription // unless it has keys
+	keys         *keywatch.Watch     // of its topic
+	next, end    uint64              // only a stream with until=end has an end
+	owed         uint64              // the next id needs the messages below this; 0: none
 	isDue        bool
 	fromFloor    bool // the client has no position here yet, so it loses nothing if the floor rises
 	searches     bool // next has yet to be found by the id that the stream resumes after
@@ -88,6 +91,9 @@ func (sub *patternSubscriber) start(x *exchange) (reply, error) {
 		return reply{}, err
 	}
 	sub.topics = map[uint32][]*tailedPartition{}
+	if keys := keysOf(sub.Filter); keys != nil && !sub.untilEnd {
+		sub.byKey = l.keyWatches.WatchPattern(sub.pattern.Glob, keys)
+	}
 	if err := sub.findTopics(); err != nil {
 		sub.gone(l)
 		return reply{}, err
@@ -127,7 +133,7 @@ func (sub *patternSubscriber) findTopics() error {
 
 // follow adds the partitions of t that the stream lacks.
 func (sub *patternSubscriber) follow(t *engine.Topic) error {
-	l, begun := sub.loop, sub.stream != nil
+	begun := sub.stream != nil
 	have := len(sub.topics[t.ID()])
 	added := int(t.Partitions()) - have
 	if added <= 0 || (sub.untilEnd && begun) {
@@ -142,11 +148,64 @@ func (sub *patternSubscriber) follow(t *engine.Topic) error {
 			sub.place(at, t)
 		}
 		sub.topics[t.ID()] = append(sub.topics[t.ID()], at)
-		l.broker.Subscribe(&at.subscription, p.Stream(), func() {
+		sub.subscribe(at)
+		sub.markDue(at)
+	}
+	return nil
+}
+
+func (sub *patternSubscriber) subscribe(at *tailedPartition) {
+	s := at.Stream()
+	if sub.byKey == nil {
+		sub.loop.broker.Subscribe(&at.subscription, s, func() {
 			sub.markDue(at)
 			sub.stream.notify()
 		})
-		sub.markDue(at)
+		return
+	}
+	if s.Partition == 0 {
+		at.keys = sub.byKey.Watch(s.Topic, func() { sub.notifyOfKeys(sub.topics[s.Topic]) })
+	} else {
+		at.keys = sub.topics[s.Topic][0].keys
+	}
+	at.keys.AddPartition(at.next)
+}
+
+// notifyOfKeys gives the first partition a turn in any case, which shows whether the topic has grown or is deleted.
+func (sub *patternSubscriber) notifyOfKeys(topic []*tailedPartition) {
+	for n, at := range topic {
+		if first, end := at.keys.Unread(uint32(n), at.next); first < end || n == 0 {
+			sub.markDue(at)
+		}
+	}
+	sub.stream.notify()
+}
+
+// skip passes the messages of other keys, and reports whether none of the stream's own is known to follow. No chunk of
+// at may be in the making.
+func (at *tailedPartition) skip() (done bool) {
+	if at.keys == nil || at.searches {
+		return false
+	}
+	first, end := at.keys.Unread(at.Stream().Partition, at.next)
+	at.fromFloor, at.next = at.fromFloor && first == at.next, first
+	return first >= end
+}
+
+// skippedTo implements filteringSource. The id comes later, because it takes a watermark.
+func (sub *patternSubscriber) skippedTo(*loop) []byte {
+	if sub.byKey == nil || !sub.stream.ready() {
+		return nil
+	}
+	for _, topic := range sub.topics {
+		for _, at := range topic {
+			before := at.next
+			at.skip()
+			sub.moved = sub.moved || at.next > before
+		}
+	}
+	if sub.moved {
+		sub.noteMove()
 	}
 	return nil
 }
@@ -230,6 +289,7 @@ func (sub *patternSubscriber) serve(at *tailedPartition) {
 		sub.dropDeleted(stream.Topic)
 		return
 	}
+	sleeps := at.skip() && at.owed <= at.next
 	if at.fromFloor {
 		at.next = at.Floor()
 	}
@@ -238,7 +298,7 @@ func (sub *patternSubscriber) serve(at *tailedPartition) {
 		sub.stream.fail(err)
 	case at.searches:
 		sub.search(at)
-	case at.next >= min(at.Next(), at.end):
+	case sleeps || at.next >= min(at.Next(), at.end):
 		at.fromFloor = false
 		sub.settle(at, at.next)
 	case at.next >= at.Floor():
@@ -345,6 +405,7 @@ func (sub *patternSubscriber) moveTo(at *tailedPartition, next uint64) {
 func (sub *patternSubscriber) dropDeleted(topic uint32) {
 	var lost []problem.Reset
 	for n, at := range sub.topics[topic] {
+		at.skip()
 		if end := min(at.Next(), at.end); at.next < end {
 			lost = append(lost, problem.Reset{
 				Topic: at.topic, Partition: uint32(n), Reason: problem.ReasonDeleted, From: at.next, To: end,
@@ -361,6 +422,7 @@ func (sub *patternSubscriber) dropDeleted(topic uint32) {
 func (sub *patternSubscriber) drop(topic uint32) {
 	for _, at := range sub.topics[topic] {
 		sub.loop.broker.Unsubscribe(&at.subscription)
+		at.keys.Stop()
 		sub.settle(at, at.owed)
 	}
 	sub.countPartitions(-len(sub.topics[topic]))
@@ -432,5 +494,6 @@ func (sub *patternSubscriber) gone(l *loop) {
 	for topic := range sub.topics {
 		sub.drop(topic)
 	}
+	sub.byKey.Stop()
 	sub.memory.Release()
 }

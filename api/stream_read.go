@@ -4,6 +4,7 @@ import (
 	"ayder/api/page"
 	"ayder/api/wire"
 	"ayder/broker"
+	"ayder/broker/keywatch"
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
@@ -15,7 +16,7 @@ type streamRead struct {
 	page.Source
 	stream  *eventStream
 	id      func(b []byte) []byte // appends the id that resumes the stream where it is
-	keys    *keyWatch             // if it filters by key
+	keys    *keywatch.Watch       // if it filters by key
 	opening string                // what the stream begins with, until it is sent
 	since   uint64                // as in page.Page
 	left    int                   // messages until the stream ends; -1: it does not
@@ -91,13 +92,13 @@ func (sr *streamRead) watchKeys(l *loop, first record.Stream, group string) {
 	if sr.since != 0 {
 		keys = allKeys
 	}
-	sr.keys = l.watchKeys(first, keys, group, sr.stream.notify)
+	sr.keys = l.keyWatches.Watch(first, keys, group, sr.stream.notify)
 }
 
 // endSearch notes that the stream has come to the time that it was to begin at.
 func (sr *streamRead) endSearch() {
 	if sr.since != 0 && sr.keys != nil {
-		sr.keys.setKeys(keysOf(sr.Filter))
+		sr.keys.SetKeys(keysOf(sr.Filter))
 	}
 	sr.since = 0
 }
@@ -110,7 +111,7 @@ func (sr *streamRead) unread(p *engine.Partition, offset uint64) (first, end uin
 	if sr.keys == nil {
 		return offset, p.Next()
 	}
-	return sr.keys.unread(p.Stream().Partition, offset)
+	return sr.keys.Unread(p.Stream().Partition, offset)
 }
 
 // filteredID is the result of filteringSource.skippedTo.

@@ -52,7 +52,7 @@ func (sub *subscriber) subscribe(l *loop, s *eventStream) {
 	sub.begin(s)
 	sub.watchKeys(l, sub.Stream, sub.subscription.Group)
 	if sub.keys != nil {
-		sub.keys.addPartition(sub.next)
+		sub.keys.AddPartition(sub.next)
 	} else {
 		l.broker.Subscribe(&sub.subscription, sub.Stream, s.notify)
 	}
@@ -111,7 +111,7 @@ func (sub *subscriber) skippedTo(l *loop) []byte {
 
 // gone implements streamSource.
 func (sub *subscriber) gone(l *loop) {
-	sub.keys.stop()
+	sub.keys.Stop()
 	sub.pins.release()
 	l.broker.Unsubscribe(&sub.subscription)
 	if sub.feed != nil {

@@ -61,7 +61,7 @@ func (sub *topicSubscriber) more(l *loop, s *eventStream) {
 
 // gone implements streamSource.
 func (sub *topicSubscriber) gone(l *loop) {
-	sub.keys.stop()
+	sub.keys.Stop()
 	sub.pins.release()
 	for _, subscription := range sub.subscriptions {
 		l.broker.Unsubscribe(subscription)
@@ -87,7 +87,7 @@ func (sub *topicSubscriber) watchNext(l *loop, t *engine.Topic) {
 		sub.cursor.Offsets = append(sub.cursor.Offsets, 0)
 	}
 	if sub.keys != nil {
-		sub.keys.addPartition(sub.cursor.Offsets[n])
+		sub.keys.AddPartition(sub.cursor.Offsets[n])
 		return
 	}
 	subscription := new(broker.Subscription)
@@ -124,7 +124,7 @@ func (sub *topicSubscriber) markDueAgain(b *broker.Broker, p *page.Part) {
 // all partitions, since each id names them all.
 func (sub *topicSubscriber) findDue(l *loop, t *engine.Topic) bool {
 	for n := uint32(0); sub.keys != nil && int(n) < len(sub.isDue); n++ {
-		first, end := sub.keys.unread(n, sub.cursor.Offsets[n])
+		first, end := sub.keys.Unread(n, sub.cursor.Offsets[n])
 		if first > sub.cursor.Offsets[n] {
 			sub.moveTo(l, t.Partition(n), first)
 		}

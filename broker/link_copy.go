@@ -13,6 +13,12 @@ import (
 // Broker returns the broker of the call.
 func (c *Call) Broker() *Broker { return c.broker }
 
+// Home returns the loop that the call has come from.
+func (c *Call) Home() *Loop { return c.home }
+
+// ReleaseMemory gives back the call's response memory, before a long wait.
+func (c *Call) ReleaseMemory() { c.memory.Release() }
+
 // SealedTopic finds a topic that is on disk. With create, a missing one is created as by a produce.
 func (c *Call) SealedTopic(name string, create bool) (t *engine.Topic, err error) {
 	rocket := problem.NeedsSealed.With("a link needs sealed topics; create %q as one", name)

@@ -79,6 +79,9 @@ func newLoop(b *Broker, n *netpoll.Loop, frontend Frontend, counters *metrics.Co
 // Index is the number of the loop, and of its shard.
 func (l *Loop) Index() int { return l.index }
 
+// Net is the event loop that l runs on.
+func (l *Loop) Net() *netpoll.Loop { return l.net }
+
 // OwnsShard reports whether any stream is routed to this loop. Any goroutine may ask.
 func (l *Loop) OwnsShard() bool { return l.index < len(l.broker.owners) }
 

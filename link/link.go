@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"ayder/broker"
+	"ayder/broker/keywatch"
 	"ayder/engine"
 	"ayder/internal/budget"
 	"ayder/internal/clock"
@@ -43,13 +44,14 @@ type Service struct {
 
 	known knownSums
 
-	mu    sync.Mutex
-	links map[string]*link
+	mu         sync.Mutex
+	links      map[string]*link
+	keyWatches map[*broker.Loop]*keywatch.Set // each belongs to its loop
 }
 
 // New returns a service without links.
 func New(o Options) *Service {
-	s := &Service{Options: o, id: rand.Text(), links: map[string]*link{}}
+	s := &Service{Options: o, id: rand.Text(), links: map[string]*link{}, keyWatches: map[*broker.Loop]*keywatch.Set{}}
 	s.lifetime, s.Drain = context.WithCancel(context.Background())
 	return s
 }

@@ -60,8 +60,10 @@ func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, er
 	s := &scan{Query: q, call: l.call, topic: t, epochs: all, page: pg, known: &l.service.known}
 	s.checkAll = wait == 0 || slices.ContainsFunc(q.Positions, all.divergesFromPosition)
 	s.at, s.branch = slices.Clone(q.Positions), len(all)
-	for {
+	defer func() { s.keys.stop() }()
+	for over := false; ; {
 		if s.checkAll || !slices.EqualFunc(s.at, pg.Ranges, Position.ends) {
+			pg.Parts = nil
 			if err := l.call.OffloadRead(s.cost(), s.fill); err != nil {
 				return nil, err
 			}
@@ -69,16 +71,17 @@ func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, er
 				return nil, err
 			}
 		}
-		if wait == 0 || pg.Bytes > 0 || pg.More || pg.Diverged != nil {
+		if wait == 0 || pg.Bytes > 0 || pg.More || pg.Diverged != nil || over {
 			return pg, nil
 		}
-		if pg.Parts != nil { // what the filter leaves out is not worth a request, nor a wake for each message
-			time.Sleep(gatherTime)
-		}
-		if !l.call.AwaitMessages(ctx, t, offsetsOf(s.at)) {
+		if q.KeyPrefix == "" {
+			if !l.call.AwaitMessages(ctx, t, offsetsOf(s.at)) {
+				return pg, nil
+			}
+		} else if over = !s.awaitKeys(ctx, l.service); over && s.passUnreadable() {
 			return pg, nil
 		}
-		pg.Ranges, pg.Parts = rangesOf(t), nil
+		pg.Ranges = rangesOf(t)
 	}
 }
 
@@ -151,6 +154,10 @@ type scan struct {
 	sumDiffers bool // the message before the position that is being read has another sum
 	scanned    int  // bytes
 
+	// For a query with a prefix (source_keys.go).
+	keys     *keyWait
+	unwanted []uint64 // no message between each position and this has the prefix
+
 	// For a topic that has evicted messages (source_evicted.go).
 	known     *knownSums
 	impatient broker.Reader // for messages; a search for a fork waits
@@ -164,6 +171,10 @@ func (s *scan) cost() (cost broker.ReadCost) {
 		held, next := s.page.Ranges[n], s.at[n].Next
 		if s.checkAll || next < held.Next {
 			from := max(next, held.Earliest+1) - 1
+			if s.unwanted != nil && s.unwanted[n] > from+1 {
+				cost += s.call.Broker().ReadCost(s.topic.Partition(uint32(n)).Stream(), from, from+1, 1)
+				from = s.unwanted[n] - 1
+			}
 			cost += s.call.Broker().ReadCost(s.topic.Partition(uint32(n)).Stream(), from, held.Next, held.Next)
 		}
 	}
@@ -191,7 +202,9 @@ func (s *scan) readPartitions(r broker.Reader) (err error) {
 		case at.Next > end:
 			err = s.diverge(r, part.Partition, true)
 		case s.checkAll || (at.Next < end && !s.page.More):
-			err = s.read(r, &part)
+			if err = s.passUnwanted(r, &part); err == nil && !slices.Contains(s.page.Diverged, part.Partition) {
+				err = s.read(r, &part, end)
+			}
 		}
 		if part.To = s.at[part.Partition]; part.To != s.Positions[part.Partition] {
 			s.page.Parts = append(s.page.Parts, part)
@@ -243,8 +256,9 @@ func (s *scan) diverge(r broker.Reader, n uint32, lacksLastMessage bool) error {
 	return nil
 }
 
-// read moves a partition's position on. It begins one message early, to see that the position is of this history.
-func (s *scan) read(r broker.Reader, part *Part) error {
+// read moves a partition's position towards end. It begins one message early, to see that the position is of this
+// history.
+func (s *scan) read(r broker.Reader, part *Part, end uint64) error {
 	p := s.topic.Partition(part.Partition)
 	held := s.page.Ranges[part.Partition]
 	at := &s.at[part.Partition]
@@ -256,7 +270,6 @@ func (s *scan) read(r broker.Reader, part *Part) error {
 	began := at.Next
 	offset := at.Next
 	going := true
-	end := held.Next
 	if s.checking = at.Sum != 0 && offset > held.Earliest && !s.isKnown(p.Stream(), *at); s.checking {
 		offset--
 	}

@@ -276,37 +276,11 @@ func (m *Merge) interleave(order []*Part, texts []byte) {
 func (m *Merge) visit(
 	p *Part, next, end uint64, r broker.Reader, block bool, f func(uint64, *record.Record) bool,
 ) (uint64, error) {
-	next, missing, err := Visit(r, p.Stream, next, end, block, &m.Page.message, f)
+	next, missing, err := eval.Visit(r, p.Stream, next, end, block, &m.Page.message, f)
 	if missing && err == nil {
 		m.Lost = p
 	}
 	return next, err
-}
-
-// Visit decodes the messages from next up to end into rec, and calls f for each until it returns false. It returns the
-// offset after the last one. It passes gaps, but stops at any other message that is missing.
-func Visit(
-	r broker.Reader, stream record.Stream, next, end uint64, block bool, rec *record.Record,
-	f func(uint64, *record.Record) bool,
-) (_ uint64, missing bool, err error) {
-	if next >= end {
-		return next, false, nil
-	}
-	more := true
-	_, err = r.Read(stream, next, end, block, func(s record.Section) bool {
-		if eval.IsGap(&s) {
-			next = s.Base
-		}
-		if s.Base > next { // the floor has overtaken this reader
-			return false
-		}
-		it := s.Records()
-		for it.Skip(int(next - s.Base)); more && next < end && it.Read(rec); next++ {
-			more = f(next, rec)
-		}
-		return more
-	})
-	return next, more && next < end, err
 }
 
 // Finish ends the page with each partition's next position, and returns it.

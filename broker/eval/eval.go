@@ -57,6 +57,32 @@ func ReadProblem(err error) error {
 // the stream continues.
 func IsGap(sec *record.Section) bool { return sec.Count == 0 }
 
+// Visit decodes the messages from next up to end into rec, and calls f for each until it returns false. It returns the
+// offset after the last one. It passes gaps, but stops at any other message that is missing.
+func Visit(
+	r Reader, stream record.Stream, next, end uint64, block bool, rec *record.Record,
+	f func(uint64, *record.Record) bool,
+) (_ uint64, missing bool, err error) {
+	if next >= end {
+		return next, false, nil
+	}
+	more := true
+	_, err = r.Read(stream, next, end, block, func(s record.Section) bool {
+		if IsGap(&s) {
+			next = s.Base
+		}
+		if s.Base > next { // the floor has overtaken this reader
+			return false
+		}
+		it := s.Records()
+		for it.Skip(int(next - s.Base)); more && next < end && it.Read(rec); next++ {
+			more = f(next, rec)
+		}
+		return more
+	})
+	return next, more && next < end, err
+}
+
 // schemaByID finds a registered schema for whoever decodes with it.
 func (e *Env) schemaByID(id uint32) (schema.Schema, bool) {
 	sc := e.Engine.SchemaByID(id)

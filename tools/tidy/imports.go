@@ -56,7 +56,7 @@ var arrows = map[string][]string{
 
 	// The HTTP face. It writes only through the broker.
 	"api": {
-		"api/...", "broker", "broker/problem", "engine", "netpoll", "httpparse", "internal/auth",
+		"api/...", "broker", "broker/keywatch", "broker/problem", "engine", "netpoll", "httpparse", "internal/auth",
 		"internal/jsonscan", "internal/metrics", "internal/record", "internal/timing", "internal/recordbatch",
 		"internal/slow", "internal/budget", "internal/warn", "internal/units", "internal/binarypage",
 		"internal/fileformat", "internal/textfile", "internal/audit", "internal/recordcache",
@@ -129,6 +129,8 @@ var arrows = map[string][]string{
 		"internal/health", "internal/congestion", "internal/audit", "query", "query/schema", "internal/binarypage",
 		"internal/recordcache",
 	},
+	// Wakes only the readers that want a message's key.
+	"broker/keywatch": {"broker", "broker/eval", "engine", "internal/record"},
 	"broker/eval": {
 		"broker/problem", "engine", "netpoll", "internal/budget", "internal/headerjson", "internal/codec",
 		"internal/jsonscan", "internal/metrics", "internal/record", "internal/rowtext", "query", "query/schema",
