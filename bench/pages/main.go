@@ -6,10 +6,14 @@
 // servers take turns, one with few streams and one with many. A round produces messages for one user after another,
 // and waits until each has arrived. The processor time of a round includes the heartbeats that fall into it. What those
 // cost by themselves is measured at the end, while nothing is produced. It needs Linux.
+//
+// With -read pattern, the streams name the topic by a pattern. With -read watch, each user watches a prefix of one
+// namespace of keys, and a message is a put.
 package main
 
 import (
 	"bufio"
+	"encoding/base64"
 	"errors"
 	"flag"
 	"fmt"
@@ -28,6 +32,23 @@ import (
 type options struct {
 	few, many, rounds, messages int
 	idle                        time.Duration
+	read                        string
+}
+
+// way has the paths that follow a user's messages and that write one, with a verb for the user's number.
+type way struct {
+	follow, write string
+	encode        func([]byte) string // a value, as its event has it
+}
+
+const produce = "/broker/topics/events/produce?key=user-%d"
+
+func asText(value []byte) string { return string(value) }
+
+var ways = map[string]way{
+	"topic":   {"/broker/consume/events/page?offset=latest&any_key=all&any_key=user-%d", produce, asText},
+	"pattern": {"/broker/consume?pattern=event*&offset=latest&any_key=all&any_key=user-%d", produce, asText},
+	"watch":   {"/kv/users?watch=1&prefix=user-%d/", "/kv/users/user-%d/state", base64.StdEncoding.EncodeToString},
 }
 
 func main() {
@@ -37,9 +58,12 @@ func main() {
 	flag.IntVar(&o.rounds, "rounds", 7, "of each server")
 	flag.IntVar(&o.messages, "messages", 1000, "in a round")
 	flag.DurationVar(&o.idle, "idle", 15*time.Second, "how long the heartbeats are measured")
+	flag.StringVar(&o.read, "read", "topic", "what a page follows: topic, pattern or watch")
 	flag.Parse()
-	if flag.NArg() != 1 || min(o.few, o.many, o.rounds, o.messages) < 1 || o.idle <= 0 {
-		fmt.Fprintln(os.Stderr, "usage: pages [-few N] [-many N] [-rounds N] [-messages N] [-idle TIME] BINARY")
+	_, known := ways[o.read]
+	if flag.NArg() != 1 || min(o.few, o.many, o.rounds, o.messages) < 1 || o.idle <= 0 || !known {
+		fmt.Fprintln(os.Stderr,
+			"usage: pages [-read WHAT] [-few N] [-many N] [-rounds N] [-messages N] [-idle TIME] BINARY")
 		os.Exit(2)
 	}
 	if err := run(os.Stdout, flag.Arg(0), o); err != nil {
@@ -51,7 +75,7 @@ func main() {
 func run(out io.Writer, bin string, o options) (err error) {
 	var sites []*site
 	for _, users := range []int{o.few, o.many} {
-		s := new(site)
+		s := &site{way: ways[o.read]}
 		defer func() { err = errors.Join(err, s.close()) }()
 		if err := s.open(bin, users); err != nil {
 			return err
@@ -83,6 +107,7 @@ func run(out io.Writer, bin string, o options) (err error) {
 
 // site is a server with the streams of its users.
 type site struct {
+	way     way
 	dir     string
 	server  *proc.Server
 	conns   []net.Conn
@@ -112,7 +137,7 @@ func (s *site) follow(user int) error {
 		return err
 	}
 	s.conns = append(s.conns, c)
-	fmt.Fprintf(c, "GET /broker/consume/events/page?offset=latest&any_key=all&any_key=user-%d HTTP/1.1\r\n"+
+	fmt.Fprintf(c, "GET "+s.way.follow+" HTTP/1.1\r\n"+
 		"Host: ayder\r\nAuthorization: Bearer dev\r\nAccept: text/event-stream\r\n\r\n", user)
 	response, err := http.ReadResponse(bufio.NewReader(c), nil)
 	if err != nil {
@@ -153,7 +178,7 @@ func (s *site) round(messages int) error {
 func (s *site) deliver() error {
 	s.sent++
 	user, value := s.sent%len(s.streams), fmt.Sprint("message ", s.sent)
-	if err := s.post(fmt.Sprint("/broker/topics/events/produce?key=user-", user), value); err != nil {
+	if err := s.post(fmt.Sprintf(s.way.write, user), value); err != nil {
 		return err
 	}
 	if err := s.conns[user].SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
@@ -163,7 +188,7 @@ func (s *site) deliver() error {
 		switch line, err := s.streams[user].ReadString('\n'); {
 		case err != nil:
 			return fmt.Errorf("user %d waits for %s: %w", user, value, err)
-		case strings.Contains(line, `"`+value+`"`):
+		case strings.Contains(line, `"`+s.way.encode([]byte(value))+`"`):
 			return nil
 		case strings.HasPrefix(line, "data:"):
 			return fmt.Errorf("user %d has got %q instead of %s", user, line, value)
