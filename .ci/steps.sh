@@ -67,7 +67,7 @@ readonly raced_files=(
 	api/{affinity,atomic_round,barrier,call,eventstream,forward_{cluster,loop},longpoll,loops,members,merge}_test.go
 	api/{order,ownwrites,produce,queues_waits,relay,term,uploads}_test.go
 	backup/archive/{archive,upload}_test.go
-	engine/{kv,long_work,retention,rocket,topic_change}_test.go
+	engine/{checkpoint,kv,retention,rocket,topic_change}_test.go
 	kafka/{consumers,deposed,failover,fetch_{prefetch,session},groups,produce,stop}_test.go
 	test/integration/{atomic,cluster_failover,compress,connections,erase,feed,group_members,push,shards,stop}_test.go
 )

@@ -26,10 +26,22 @@ type checkpoints struct {
 	valid map[uint64]bool // whether a checkpoint can be read, as far as that is known
 }
 
-// WriteCheckpoint durably stores payload as the state after index, and removes all but the newest checkpoints. index
-// must be durable. It sets no size limit, since the payload is already in memory. It blocks, so never call it on a
-// loop.
+// CheckpointEncoder writes a payload. It appends to out, and goes back only to replace a few zeros that it has written.
+// It calls pause between short stretches of computing. It is called again if the disk was full.
+type CheckpointEncoder func(out io.WriterAt, pause func(bytes int64)) error
+
+// WriteCheckpoint is EncodeCheckpoint for a payload that is in memory.
 func (l *Log) WriteCheckpoint(index uint64, payload []byte) error {
+	return l.EncodeCheckpoint(index, int64(len(payload)), func(out io.WriterAt, _ func(int64)) error {
+		_, err := out.WriteAt(payload, 0)
+		return err
+	})
+}
+
+// EncodeCheckpoint durably stores a payload of about so many bytes as the state after index, and removes all but the
+// newest checkpoints. index must be durable, and the state must have been captured before the call. It blocks, so never
+// call it on a loop.
+func (l *Log) EncodeCheckpoint(index uint64, bytes int64, encode CheckpointEncoder) error {
 	if err := l.dirChecker.check(); err != nil {
 		return fmt.Errorf("aof: checkpoint at index %d: %w", index, err)
 	}
@@ -40,10 +52,10 @@ func (l *Log) WriteCheckpoint(index uint64, payload []byte) error {
 		return fmt.Errorf("aof: checkpoint at index %d: only %d is durable", index, l.Durable())
 	}
 	defer l.o.Slow.Begin(slow.Checkpoint).End()
-	return l.checkpoints.write(index, payload)
+	return l.checkpoints.write(index, bytes, encode)
 }
 
-func (c *checkpoints) write(index uint64, payload []byte) error {
+func (c *checkpoints) write(index uint64, bytes int64, encode CheckpointEncoder) error {
 	l := c.l
 	info := format.CheckpointInfo{Index: index, Log: l.id}
 	if l.o.Refillable {
@@ -54,12 +66,20 @@ func (c *checkpoints) write(index uint64, payload []byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	path := format.CheckpointPath(l.dir, index)
-	// A state that began ahead of the log is still so, until those frames have arrived.
-	info.Reach = max(l.Durable(), c.reach())
-	header := info.HeaderOf(payload)
 	defer l.allocator.kick() // the reserve follows the size of checkpoints
-	write := func() error { return disk.WriteAtomically(l.budget.Job(slow.Checkpoint), path, header, payload) }
-	if err := l.reserve.beforeSpares(int64(len(payload)), write, l.reserve.remove); err != nil {
+	write := func() error {
+		job := l.budget.Job(slow.Checkpoint)
+		return disk.FillAtomically(job, path, func(f File) error {
+			payload := format.NewPayloadWriter(f)
+			if err := encode(payload, job.Pause); err != nil {
+				return err
+			}
+			// A state that began ahead of the log is still so, until those frames have arrived.
+			info.Reach = max(l.Durable(), c.reach())
+			return payload.Finish(info)
+		})
+	}
+	if err := l.reserve.beforeSpares(bytes, write, l.reserve.remove); err != nil {
 		return fmt.Errorf("aof: checkpoint: %w", err)
 	}
 	c.newest.Store(max(index, c.newest.Load()))
@@ -169,30 +189,59 @@ func listCheckpoints(fsys FS, dir string) ([]uint64, error) {
 	return all, nil
 }
 
-// LoadCheckpoint returns the newest valid checkpoint in dir, or index 0 and no payload if there is none. Damaged ones
-// are logged and skipped; Open then decides whether the log still has everything that must be replayed. fsys and logger
-// may be nil. It fails only on a read error or a newer format version.
+// LoadCheckpoint is DecodeCheckpoint into memory. There is no payload if there is no checkpoint.
 func LoadCheckpoint(fsys FS, dir string, logger *slog.Logger) (index uint64, payload []byte, err error) {
-	o := Options{FS: fsys, Logger: logger}.withDefaults()
-	all, err := listCheckpoints(o.FS, dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return 0, nil, nil
-	}
+	index, err = DecodeCheckpoint(fsys, dir, logger, func(from io.Reader, size int64) error {
+		payload = make([]byte, size)
+		_, err := io.ReadFull(from, payload)
+		return err
+	})
 	if err != nil {
 		return 0, nil, err
 	}
+	return index, payload, nil
+}
+
+// DecodeCheckpoint passes the newest valid checkpoint in dir to decode and returns its index, or 0 if there is none.
+// Damaged ones are logged and skipped; Open then decides whether the log still has everything that must be replayed.
+// fsys and logger may be nil. It fails only on a read error, a newer format version or an error of decode.
+func DecodeCheckpoint(
+	fsys FS, dir string, logger *slog.Logger, decode func(payload io.Reader, size int64) error,
+) (index uint64, err error) {
+	o := Options{FS: fsys, Logger: logger}.withDefaults()
+	all, err := listCheckpoints(o.FS, dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, err
+	}
 	for _, index := range slices.Backward(all) {
 		path := format.CheckpointPath(dir, index)
-		payload, err := format.ReadCheckpoint(o.FS, path, index)
-		if err == nil {
-			return index, payload, nil
+		switch begun, err := decodeCheckpoint(o.FS, path, index, decode); {
+		case err == nil:
+			return index, nil
+		case begun || !errors.Is(err, ErrDamaged):
+			return 0, fmt.Errorf("aof: %s: %w", path, err)
+		default:
+			o.Logger.Warn("checkpoint skipped", "file", path, "err", err)
 		}
-		if !errors.Is(err, ErrDamaged) {
-			return 0, nil, fmt.Errorf("aof: %s: %w", path, err)
-		}
-		o.Logger.Warn("checkpoint skipped", "file", path, "err", err)
 	}
-	return 0, nil, nil
+	return 0, nil
+}
+
+// decodeCheckpoint reads the file twice, because once decode has begun it is too late to take another.
+func decodeCheckpoint(fsys FS, path string, index uint64, decode func(io.Reader, int64) error) (begun bool, _ error) {
+	f, err := fsys.Open(path, ReadOnly)
+	if err != nil {
+		return false, err
+	}
+	defer f.Close()
+	if _, err := format.ScanCheckpoint(f, index, nil); err != nil {
+		return false, err
+	}
+	_, err = format.ScanCheckpoint(f, index, decode)
+	return true, err
 }
 
 // CheckpointAhead reports whether a checkpoint may reflect frames after the log's end. That happens with another node's

@@ -2,7 +2,9 @@ package aof_test
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -11,6 +13,7 @@ import (
 
 	"ayder/aof"
 	"ayder/aof/aoftest"
+	"ayder/aof/internal/format"
 	"ayder/aof/repair"
 	"ayder/test/testkit"
 )
@@ -28,6 +31,51 @@ func (r *rig) mustLoad(index uint64, payload string) {
 	if err != nil || got != index || string(p) != payload {
 		r.t.Fatalf("checkpoint %d %q %v, want %d %q", got, p, err, index, payload)
 	}
+}
+
+func TestACheckpointInPiecesIsTheSameFile(t *testing.T) {
+	r := newRig(t)
+	r.fill(2, 3000)
+	want := bytes.Repeat([]byte("0123456789"), 10_000)
+	blanks := []int{90_000, 0, 40_000, 40_008, len(want) - 8}
+	err := r.log.EncodeCheckpoint(1, 0, func(out io.WriterAt, _ func(int64)) (err error) {
+		write := func(p []byte, at int) {
+			_, failed := out.WriteAt(p, int64(at))
+			err = errors.Join(err, failed)
+		}
+		first := bytes.Clone(want)
+		for _, at := range blanks {
+			clear(first[at:][:8])
+		}
+		for at := 0; at < len(want); at += 25_000 {
+			write(first[at:][:25_000], at)
+		}
+		for _, at := range blanks {
+			write(want[at:][:8], at)
+		}
+		return err
+	})
+	testkit.Must(t, err)
+	r.mustLoad(1, string(want))
+
+	failure := errors.New("the encoder has failed")
+	mustBe(t, r.log.EncodeCheckpoint(2, 0, func(io.WriterAt, func(int64)) error { return failure }), failure)
+	r.mustLoad(1, string(want))
+}
+
+// The decoder has taken bytes by then, so no older checkpoint can help.
+func TestDamageWhileACheckpointIsDecodedIsAnError(t *testing.T) {
+	r := newRig(t)
+	r.fill(2, 3000)
+	r.mustCheckpoint(1, "older")
+	r.mustCheckpoint(2, "newer")
+	_, err := aof.DecodeCheckpoint(r.fs, rigDir, nil, func(io.Reader, int64) error {
+		f, err := r.fs.Open(format.CheckpointPath(rigDir, 2), aof.Extend)
+		testkit.Must(t, err)
+		_, err = f.WriteAt([]byte("x"), 64)
+		return errors.Join(err, f.Close())
+	})
+	mustBe(t, err, aof.ErrDamaged)
 }
 
 func TestCheckpointSurvivesACrash(t *testing.T) {

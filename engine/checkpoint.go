@@ -2,6 +2,7 @@ package engine
 
 import (
 	"encoding/binary"
+	"io"
 	"math"
 	"slices"
 
@@ -12,7 +13,6 @@ const (
 	checkpointMagic   uint32 = 'A' | 'Y'<<8 | 'C'<<16 | 'P'<<24
 	checkpointVersion uint32 = 2
 	keyBytesMin              = 19 // a key as encoded, three varints of one byte
-	keyBytesUsual            = 21
 )
 
 // AppendState encodes the whole state, so that equal logs give equal bytes, with any number of shards
@@ -23,11 +23,13 @@ func (e *Engine) AppendState(dst []byte) []byte {
 		timeMs = max(timeMs, s.timeMs)
 	}
 	c := e.beginCapture(nil, timeMs)
+	defer c.Release()
 	c.Collect(math.MaxInt)
 	return c.appendTo(dst)
 }
 
-// EncodeCaptures encodes one capture per shard as a checkpoint, in a single buffer: ten million keys take 200 MB.
+// WriteCaptures encodes one capture per shard as a checkpoint, and returns its size, also after an error of out. It
+// appends in pieces, and goes back only to write a size or a count over the zeros that it has left for it.
 //
 //	checkpoint   magic u32 | version u32 | parts u32 | parts × ( size u64 | part )
 //	part         time_ms u64 | topics u32 | partitions u32 | topics × topic | partitions × partition |
@@ -45,64 +47,68 @@ func (e *Engine) AppendState(dst []byte) []byte {
 // Topics are in id order, starting at 1; each part lists the topics that existed when it was captured. A topic is
 // deleted if any part says so, and its partition count is the highest in any part. Untouched partitions are omitted.
 // The log provides the enclosing file and its checksum.
-func EncodeCaptures(captures []*Capture) []byte { return AppendCaptures(nil, captures, nil) }
+func WriteCaptures(out io.WriterAt, captures []*Capture, pause Pause) (size int64, err error) {
+	e := &encoding{longWork: longWork{pause: pause}, out: out}
+	e.flush(e.appendCaptures(nil, captures))
+	return e.written, e.err
+}
 
-// AppendCaptures is EncodeCaptures into a buffer that may be large enough already.
-func AppendCaptures(dst []byte, captures []*Capture, pause Pause) []byte {
+// EncodeCaptures is WriteCaptures into a single buffer, where ten million keys take 200 MB. It releases the captures.
+func EncodeCaptures(captures []*Capture) []byte {
+	defer ReleaseAll(captures)
+	return new(encoding).appendCaptures(nil, captures)
+}
+
+func (e *encoding) appendCaptures(dst []byte, captures []*Capture) []byte {
 	captures = append(captures[CatalogueShard].formerParts(), captures...)
 	le := binary.LittleEndian
-	b := le.AppendUint32(dst, checkpointMagic)
-	b = le.AppendUint32(b, checkpointVersion)
-	b = le.AppendUint32(b, uint32(len(captures)))
+	dst = le.AppendUint32(dst, checkpointMagic)
+	dst = le.AppendUint32(dst, checkpointVersion)
+	dst = le.AppendUint32(dst, uint32(len(captures)))
 	for _, c := range captures {
-		b = le.AppendUint64(b, 0)
-		start := len(b)
-		c.encoding.pause = pause
-		b = c.appendTo(b)
-		le.PutUint64(b[start-8:], uint64(len(b)-start))
+		var size blank
+		dst, size = e.appendBlank(dst, 8)
+		c.encoding = e
+		dst = c.appendTo(dst)
+		e.fill(dst, size, e.since(dst, size))
 	}
-	return b
+	return dst
 }
 
 // appendTo encodes the capture as one part of a checkpoint.
 func (c *Capture) appendTo(dst []byte) []byte {
-	le := binary.LittleEndian
-	dst = le.AppendUint64(dst, c.timeMs)
-	at := len(dst)
-	dst = le.AppendUint32(dst, 0)
-	dst = le.AppendUint32(dst, 0)
-	dst, topics := c.appendTopics(dst)
-	le.PutUint32(dst[at:], topics)
-	partitions := uint32(0)
-	for p := range c.eachPartition {
-		dst = p.appendTo(dst, c)
-		dst = c.encoding.appended(dst)
-		partitions++
+	dst, topics := c.encoding.appendBlank(binary.LittleEndian.AppendUint64(dst, c.timeMs), 4)
+	partitions := 0
+	for _, piece := range c.partitions {
+		partitions += len(piece)
 	}
-	le.PutUint32(dst[at+4:], partitions)
+	dst, entries := c.appendTopics(binary.LittleEndian.AppendUint32(dst, uint32(partitions)))
+	c.encoding.fill(dst, topics, uint64(entries))
+	for p := range c.eachPartition {
+		dst = c.encoding.appended(p.appendTo(dst, c))
+	}
 	return c.appendExtensions(dst)
 }
 
 // appendExtensions encodes those that have any content.
 func (c *Capture) appendExtensions(dst []byte) []byte {
-	le := binary.LittleEndian
-	at, count := len(dst), uint32(0)
-	dst = le.AppendUint32(dst, 0)
+	const tagBytes, sizeBytes = 4, 8
+	e, count := c.encoding, uint64(0)
+	dst, counted := e.appendBlank(dst, 4)
 	for i, encode := range c.extensions {
 		if encode == nil {
 			continue
 		}
-		head := len(dst)
-		dst = le.AppendUint64(le.AppendUint32(dst, extensions[i].tag), 0)
-		start := len(dst)
-		if dst = encode(dst); len(dst) == start {
-			dst = dst[:head]
+		var size blank
+		dst, size = e.appendBlank(binary.LittleEndian.AppendUint32(dst, extensions[i].tag), sizeBytes)
+		if dst = encode(dst); e.since(dst, size) == 0 {
+			dst = dst[:len(dst)-tagBytes-sizeBytes]
 			continue
 		}
-		le.PutUint64(dst[start-8:], uint64(len(dst)-start))
+		e.fill(dst, size, e.since(dst, size))
 		count++
 	}
-	le.PutUint32(dst[at:], count)
+	e.fill(dst, counted, count)
 	return dst
 }
 
@@ -122,7 +128,7 @@ func (c *Capture) appendTopics(dst []byte) (_ []byte, entries uint32) {
 		skip(t.id)
 		dst = le.AppendUint64(dst, t.created)
 		dst = le.AppendUint32(dst, uint32(specBytes+len(t.spec.Name)))
-		dst = appendSpec(dst, new(c.specOf(t)))
+		dst = c.encoding.appended(appendSpec(dst, new(c.specOf(t))))
 		entries++
 	}
 	skip(c.topics.last + 1)
@@ -140,10 +146,10 @@ func (c *captured) appendTo(dst []byte, of *Capture) []byte {
 	dst = le.AppendUint64(dst, c.size)
 	dst = le.AppendUint32(dst, uint32(len(c.groups)))
 	dst = le.AppendUint32(dst, uint32(keys.Len()))
-	return appendKeys(c.appendGroups(dst), keys, &of.encoding)
+	return appendKeys(c.appendGroups(dst, of.encoding), keys, of.encoding)
 }
 
-func (c *captured) appendGroups(dst []byte) []byte {
+func (c *captured) appendGroups(dst []byte, work *encoding) []byte {
 	le := binary.LittleEndian
 	slices.SortFunc(c.groups, func(a, b capturedGroup) int {
 		if a.name < b.name {
@@ -154,14 +160,13 @@ func (c *captured) appendGroups(dst []byte) []byte {
 	for _, g := range c.groups {
 		dst = le.AppendUint64(dst, g.offset)
 		dst = le.AppendUint16(dst, uint16(len(g.name)))
-		dst = append(dst, g.name...)
+		dst = work.appended(append(dst, g.name...))
 	}
 	return dst
 }
 
-func appendKeys(dst []byte, keys dedupe.Snapshot, work *longWork) []byte {
+func appendKeys(dst []byte, keys dedupe.Snapshot, work *encoding) []byte {
 	le := binary.LittleEndian
-	dst = work.expect(dst, keys.Len()*keyBytesUsual)
 	offset, timeMs := uint64(0), uint64(0)
 	for k := range keys.All {
 		dst = le.AppendUint64(dst, k.Hash[0])

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"ayder/engine/internal/btree"
 	"ayder/engine/internal/dedupe"
 	"ayder/internal/record"
 )
@@ -11,7 +12,8 @@ import (
 // captureSteps is what copying a partition costs, where passing one or copying a group is one step.
 const captureSteps = 8
 
-// Capture is a shard's state at one moment. Once complete, it may be encoded on any goroutine.
+// Capture is a shard's state at one moment. Once complete, it may be encoded on any goroutine, also
+// twice. It must be released.
 //
 // Shards are captured at different moments, so a checkpoint is fuzzy. Replay makes it exact: every partition records
 // the frame at which it was captured, and replay skips up to there. The restored state does not depend on the number of
@@ -28,9 +30,10 @@ type Capture struct {
 	topics     *topicList
 	undo       int // growths of each topic to leave out: see formerParts
 	every      Policy
-	partitions [][]captured // a piece per Collect: growing a single slice would copy megabytes on the loop
-	extensions []encoder    // in the order of the table
-	encoding   longWork
+	partitions [][]captured  // a piece per Collect: growing a single slice would copy megabytes on the loop
+	extensions []encoder     // in the order of the table
+	views      []*btree.View // that those read
+	encoding   *encoding
 
 	next  record.Stream           // the first partition that Collect has not reached
 	early map[*Partition]captured // those that changed before it did
@@ -73,11 +76,26 @@ func (e *Engine) beginCapture(owner *Shard, timeMs uint64) *Capture {
 	c := &Capture{
 		engine: e, owner: owner, timeMs: timeMs, windowMs: e.config.IdemWindowMs, topics: e.catalogue.topics(),
 		every: e.DefaultPolicy(), next: record.Stream{Topic: 1}, early: map[*Partition]captured{},
+		encoding: new(encoding),
 	}
 	for _, x := range extensions {
 		c.extensions = append(c.extensions, x.capture(c))
 	}
 	return c
+}
+
+// Release ends what the capture costs its shard's changes. Any goroutine may call it.
+func (c *Capture) Release() {
+	for _, v := range c.views {
+		v.Close()
+	}
+}
+
+// ReleaseAll releases captures or snapshots.
+func ReleaseAll[T interface{ Release() }](all []T) {
+	for _, one := range all {
+		one.Release()
+	}
 }
 
 // includes reports whether the capture is of that shard's state.

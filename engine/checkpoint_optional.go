@@ -1,10 +1,6 @@
 package engine
 
-import (
-	"slices"
-
-	"ayder/internal/codec"
-)
+import "ayder/internal/codec"
 
 // optionalTagMin is the first tag of the extensions that a version may skip if it does not know them.
 const optionalTagMin = 128
@@ -16,15 +12,17 @@ const optionalTagMin = 128
 const wrapperStart = "\x01\x00\x00"
 
 // unwrapExtension returns the optional extension that an extension holds, or else that one itself.
-func unwrapExtension(tag uint32, body []byte) (uint32, []byte) {
-	d := codec.NewReader(body)
-	if tag != writersTag || !slices.Equal(d.Bytes(uint64(len(wrapperStart))), []byte(wrapperStart)) {
+func unwrapExtension(tag uint32, body codec.Reader) (uint32, codec.Reader) {
+	if tag != writersTag || !body.HasPrefix(wrapperStart) {
 		return tag, body
 	}
+	whole := body.Rest()
+	d := codec.NewReader(whole)
+	d.Bytes(uint64(len(wrapperStart)))
 	name := codec.NewReader(d.Prefixed())
 	inner := name.Uint32()
 	if len(d.Prefixed()) > 0 || !d.Done() || inner < optionalTagMin {
-		return tag, body
+		return tag, codec.NewReader(whole)
 	}
-	return inner, name.Rest()
+	return inner, codec.NewReader(name.Rest())
 }

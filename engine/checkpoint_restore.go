@@ -3,6 +3,7 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"io"
 
 	"ayder/engine/internal/dedupe"
 	"ayder/internal/codec"
@@ -14,11 +15,17 @@ import (
 //
 // The bytes have passed a checksum but are still not trusted: every count is compared with the bytes left before
 // anything is allocated for it, and the engine's invariants are checked.
-func (e *Engine) Restore(payload []byte) error {
+func (e *Engine) Restore(payload []byte) error { return e.restore(codec.NewReader(payload)) }
+
+// RestoreFrom is Restore for a payload that is read in pieces. An error of that makes it look cut short.
+func (e *Engine) RestoreFrom(payload io.Reader, size int64) error {
+	return e.restore(codec.NewStreamReader(payload, size))
+}
+
+func (e *Engine) restore(d codec.Reader) error {
 	if e.catalogue.topics().last > 0 || e.replayed > 0 {
 		panic("bug: restore into an engine that is not empty")
 	}
-	d := codec.NewReader(payload)
 	magic := d.Uint32()
 	version := d.Uint32()
 	parts := d.Uint32()
@@ -26,7 +33,7 @@ func (e *Engine) Restore(payload []byte) error {
 		return fmt.Errorf("magic %#x version %d: %w", magic, version, errCheckpoint)
 	}
 	for i := range parts {
-		part := codec.NewReader(readPart(&d, version))
+		part := readPart(&d, version)
 		if d.Failed() {
 			return fmt.Errorf("part %d of %d is cut short: %w", i, parts, errCheckpoint)
 		}
@@ -42,11 +49,11 @@ func (e *Engine) Restore(payload []byte) error {
 	return checkEnd(&d)
 }
 
-func readPart(d *codec.Reader, version uint32) []byte {
+func readPart(d *codec.Reader, version uint32) codec.Reader {
 	if version == 1 {
-		return d.Bytes(uint64(d.Uint32()))
+		return d.Section(uint64(d.Uint32()))
 	}
-	return d.Bytes(d.Uint64())
+	return d.Section(d.Uint64())
 }
 
 func (e *Engine) restorePart(d *codec.Reader, version uint32) error {
@@ -79,8 +86,7 @@ func (e *Engine) restorePart(d *codec.Reader, version uint32) error {
 // restoreExtensions takes what appendExtensions wrote.
 func (e *Engine) restoreExtensions(d *codec.Reader) error {
 	for range d.Uint32() {
-		tag, content := unwrapExtension(d.Uint32(), d.Bytes(d.Uint64()))
-		body := codec.NewReader(content)
+		tag, body := unwrapExtension(d.Uint32(), d.Section(d.Uint64()))
 		if d.Failed() {
 			return errShort
 		}

@@ -167,6 +167,7 @@ func part(edit func(p *captured, topic *Topic)) []byte {
 	p.keys = keys.Snapshot()
 	edit(&p, topic)
 	c := Capture{timeMs: 100, windowMs: 1000, topics: new(topicList).with(1, topic), partitions: [][]captured{{p}}}
+	c.encoding = new(encoding)
 	c.engine = New(Config{})
 	return c.appendTo(nil)
 }

@@ -186,6 +186,7 @@ func (c *Capture) appendCompaction(dst []byte) []byte {
 	for t := range c.topics.all {
 		if t.MayHaveHoles() && c.includesCatalogue() {
 			dst = t.Compaction().append(appendUvarints(dst, uint64(t.id), t.compactionAt))
+			dst = c.encoding.appended(dst)
 		}
 	}
 	return dst

@@ -234,7 +234,7 @@ func captureDefinitions(c *Capture) encoder {
 	return func(dst []byte) []byte {
 		dst = appendUvarints(dst, ds.asOf)
 		for _, d := range ds.list {
-			dst = d.appendTo(dst)
+			dst = c.encoding.appended(d.appendTo(dst))
 		}
 		return dst
 	}

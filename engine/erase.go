@@ -109,8 +109,9 @@ func (e *Engine) applyForget(sec section) error {
 
 // Sources returns a sequence of the deleted streams that are kept for their forks. Any goroutine may use it.
 func (st *Streams) Sources() iter.Seq[string] {
-	table := st.table.snapshot()
+	paths := st.table.paths.Snapshot() // which never changes, so a view of it need not be closed
+	table := st.table.snapshotOf(&paths)
 	return func(yield func(string) bool) {
-		table.ascend(nil, func(path []byte, s *DurableStream) bool { return !s.Deleted || yield(string(path)) })
+		table.each(func(path []byte, s *DurableStream) bool { return !s.Deleted || yield(string(path)) })
 	}
 }

@@ -3,7 +3,11 @@ package engine
 import "encoding/binary"
 
 // AppendCheckpoint encodes the shard's state: Capture and appendTo in one.
-func (s *Shard) AppendCheckpoint(dst []byte) []byte { return s.Capture().appendTo(dst) }
+func (s *Shard) AppendCheckpoint(dst []byte) []byte {
+	c := s.Capture()
+	defer c.Release()
+	return c.appendTo(dst)
+}
 
 // EncodeCheckpoint makes a checkpoint of the parts that AppendCheckpoint or Capture.appendTo gave, one of every shard.
 func EncodeCheckpoint(parts [][]byte) []byte {

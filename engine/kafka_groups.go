@@ -281,7 +281,7 @@ func captureKafkaGroups(c *Capture) encoder {
 		for _, name := range slices.Sorted(maps.Keys(byName)) {
 			for _, g := range byName[name] {
 				body = (&KafkaChange{KafkaGroup: *g}).appendTo(body[:0])
-				dst = appendPrefixed(dst, body)
+				dst = c.encoding.appended(appendPrefixed(dst, body))
 			}
 		}
 		return dst

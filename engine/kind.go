@@ -46,6 +46,7 @@ type extension struct {
 
 // encoder appends captured state. It runs on any goroutine, once the capture has collected its partitions. If it
 // appends nothing, the extension is left out, so that older versions can read checkpoints until a feature is used.
+// It calls encoding.appended after each item, so that no buffer grows with the state.
 type encoder func(dst []byte) []byte
 
 // liveness says which records the log must keep for a kind. Commands are never needed once checkpoints cover them.

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"math"
 	"sync/atomic"
 
 	"ayder/engine/internal/btree"
@@ -240,14 +239,13 @@ func (kv *KV) DueMs() uint64 {
 // KVSnapshot is a bucket at one moment. Any goroutine may use it.
 type KVSnapshot struct {
 	next uint64
-	keys int
 	tree btree.Tree
 }
 
 // Snapshot returns a snapshot of one of the shard's buckets.
 func (kv *KV) Snapshot(bucket uint32) KVSnapshot {
 	k := kv.bucket(bucket)
-	return KVSnapshot{next: k.next, keys: int(k.keys.Load()), tree: k.tree.Snapshot()}
+	return KVSnapshot{next: k.next, tree: k.tree.Snapshot()}
 }
 
 // Next is the end of what was applied of the bucket's stream.
@@ -263,24 +261,22 @@ func (s *KVSnapshot) Ascend(from []byte, fn func(full []byte, e KVEntry) bool) {
 func (s *Shard) liveValues() (all []LiveSnapshot) {
 	for _, k := range s.kv.buckets {
 		if k.next > 0 {
-			snapshot := s.kv.Snapshot(k.stream.Partition)
-			all = append(all, LiveSnapshot{k.stream, k.next, snapshot.offsets})
+			all = append(all, k.liveValues())
 		}
 	}
 	return all
 }
 
-func (s *KVSnapshot) offsets(work *longWork) (all []uint64, expiring uint64) {
-	all, expiring = make([]uint64, 0, s.keys), math.MaxUint64
-	s.Ascend(nil, func(_ []byte, e KVEntry) bool {
-		work.step()
-		all = append(all, e.Offset)
-		if e.Expiry != 0 {
-			expiring = min(expiring, e.Offset)
-		}
-		return true
-	})
-	return all, expiring
+func (k *kvBucket) liveValues() LiveSnapshot {
+	view := k.tree.View()
+	return LiveSnapshot{k.stream, k.next, view, func(add func(offset uint64, expires bool)) {
+		view.Ascend(func(_ []byte, it *btree.Item) bool {
+			if !it.Dead {
+				add(it.Offset, it.Expiry != 0)
+			}
+			return true
+		})
+	}}
 }
 
 // The head of a record.

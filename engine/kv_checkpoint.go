@@ -16,27 +16,28 @@ type capturedKV struct {
 	number           uint32
 	asOf, next, base uint64
 	keys             uint64
-	tree             btree.Tree
+	tree             *btree.View
 }
 
-// captureKV takes snapshots of the trees, which cost nothing; keys are encoded in order, with prefix compression.
+// captureKV opens views of the trees; keys are encoded in order, with prefix compression.
 func captureKV(c *Capture) encoder {
 	var all []capturedKV
 	for i := range c.engine.kv {
 		if k := &c.engine.kv[i]; c.includes(k.owner.shard) && k.asOf.Load() > 0 {
-			all = append(all, k.capture())
+			captured := k.capture()
+			all, c.views = append(all, captured), append(c.views, captured.tree)
 		}
 	}
 	if all == nil {
 		return nil
 	}
-	return func(dst []byte) []byte { return appendKV(dst, all, &c.encoding) }
+	return func(dst []byte) []byte { return appendKV(dst, all, c.encoding) }
 }
 
 func (k *kvBucket) capture() capturedKV {
 	return capturedKV{
 		number: k.stream.Partition, asOf: k.asOf.Load(), next: k.next, base: k.base,
-		keys: uint64(k.keys.Load()) + uint64(k.dead), tree: k.tree.Snapshot(),
+		keys: uint64(k.keys.Load()) + uint64(k.dead), tree: k.tree.View(),
 	}
 }
 
@@ -49,12 +50,7 @@ func (k *kvBucket) capture() capturedKV {
 //	             dead: neither expiry_ms nor size
 //
 // rest and shared make the key with its namespace, as in the stream.
-func appendKV(dst []byte, all []capturedKV, work *longWork) []byte {
-	total := uint64(0)
-	for i := range all {
-		total += all[i].keys
-	}
-	dst = work.expect(dst, int(total)*kvKeyTypical)
+func appendKV(dst []byte, all []capturedKV, work *encoding) []byte {
 	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(all)))
 	for i := range all {
 		dst = all[i].appendTo(dst, work)
@@ -62,7 +58,7 @@ func appendKV(dst []byte, all []capturedKV, work *longWork) []byte {
 	return dst
 }
 
-func (c *capturedKV) appendTo(dst []byte, work *longWork) []byte {
+func (c *capturedKV) appendTo(dst []byte, work *encoding) []byte {
 	le := binary.LittleEndian
 	dst = le.AppendUint32(dst, c.number)
 	dst = le.AppendUint64(dst, c.asOf)
@@ -70,7 +66,7 @@ func (c *capturedKV) appendTo(dst []byte, work *longWork) []byte {
 	dst = le.AppendUint64(dst, c.base)
 	dst = le.AppendUint64(dst, c.keys)
 	var before []byte
-	c.tree.Ascend(nil, func(key []byte, it *btree.Item) bool {
+	c.tree.Ascend(func(key []byte, it *btree.Item) bool {
 		shared := btree.CommonPrefix(before, key)
 		head := uint64(shared) << 1
 		if it.Dead {

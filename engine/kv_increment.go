@@ -150,7 +150,7 @@ func captureIncrements(c *Capture) encoder {
 	return func(dst []byte) []byte {
 		for bucket := range uint32(KVBuckets) {
 			if keys := windows[bucket].Unexpired(c.timeMs, c.windowMs); keys.Len() > 0 {
-				dst = appendKeys(appendUvarints(dst, uint64(bucket), uint64(keys.Len())), keys, &c.encoding)
+				dst = appendKeys(appendUvarints(dst, uint64(bucket), uint64(keys.Len())), keys, c.encoding)
 			}
 		}
 		return dst

@@ -128,7 +128,6 @@ const (
 	kvDeadMax         = 1 << 14                          // tombstones per bucket: 64 MB in all 64, with short keys
 	kvOrderMin        = 1024                             // changes that were applied before their list is shortened
 	kvKeyBytesMin     = 5                                // a key in a checkpoint
-	kvKeyTypical      = 32                               // bytes of a key in a checkpoint, to begin with
 )
 
 // The longest key, and the longest path of a durable stream, fit a tree.

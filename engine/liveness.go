@@ -1,10 +1,9 @@
 package engine
 
 import (
-	"cmp"
 	"math"
-	"slices"
 
+	"ayder/engine/internal/btree"
 	"ayder/internal/record"
 )
 
@@ -38,14 +37,18 @@ func (e *Engine) NeededFrom(s record.Stream) (offset uint64, kept bool) {
 	return offset, kept
 }
 
-// LiveSnapshot is the state that refers to an internal stream, at one moment. Any goroutine may use it.
+// LiveSnapshot is the state that refers to an internal stream, at one moment. Any goroutine may use it. It must be
+// released.
 type LiveSnapshot struct {
 	stream record.Stream
 	next   uint64
-	// offsets lists the records that are needed, in any order. expiring is the first of them that will expire by
-	// itself, or math.MaxUint64.
-	offsets func(*longWork) (all []uint64, expiring uint64)
+	view   *btree.View
+	// offsets lists the records that are needed, in any order, and says which of them will expire by themselves.
+	offsets func(add func(offset uint64, expires bool))
 }
+
+// Release ends what the snapshot costs its shard's changes.
+func (s LiveSnapshot) Release() { s.view.Close() }
 
 // LiveSnapshots returns a snapshot for each of the shard's internal streams that has records. It takes microseconds.
 func (s *Shard) LiveSnapshots() (all []LiveSnapshot) {
@@ -56,32 +59,36 @@ func (s *Shard) LiveSnapshots() (all []LiveSnapshot) {
 }
 
 // Next is the end of what was applied of the stream.
-func (s *LiveSnapshot) Next() uint64 { return s.next }
+func (s LiveSnapshot) Next() uint64 { return s.next }
 
 // LiveRecords reports which records of the internal streams are still needed. It is immutable.
 //
 // These streams have no floor: a record is needed while the state refers to it, and checkpoints hold the effect of all
-// others. The list takes 8 bytes per needed record. Records newer than the snapshot count as needed. Dead records never
+// others. The list takes 2 bytes per needed record. Records newer than the snapshot count as needed. Dead records never
 // come back, so a stale list errs on the safe side.
 type LiveRecords struct{ streams map[record.Stream]liveStream }
 
 type liveStream struct {
-	next     uint64   // what the list knows of the stream ends here
-	offsets  []uint64 // sorted
-	expiring uint64   // see FirstExpiring
+	next     uint64 // what the list knows of the stream ends here
+	offsets  offsetSet
+	expiring uint64 // see FirstExpiring
 }
 
-// NewLiveRecords builds the list from the snapshots of all shards. It takes a second for ten million keys.
+// NewLiveRecords builds the list from the snapshots of all shards, and releases them.
 func NewLiveRecords(all []LiveSnapshot, pause Pause) *LiveRecords {
 	a := &LiveRecords{streams: map[record.Stream]liveStream{}}
 	work := &longWork{pause: pause}
 	for _, s := range all {
-		offsets, expiring := s.offsets(work)
-		slices.SortFunc(offsets, func(a, b uint64) int {
+		offsets, expiring := offsetSetBuilder{}, uint64(math.MaxUint64)
+		s.offsets(func(offset uint64, expires bool) {
 			work.step()
-			return cmp.Compare(a, b)
+			offsets.add(offset)
+			if expires {
+				expiring = min(expiring, offset)
+			}
 		})
-		a.streams[s.stream] = liveStream{s.next, offsets, expiring}
+		s.Release()
+		a.streams[s.stream] = liveStream{s.next, offsets.finish(work), expiring}
 	}
 	return a
 }
@@ -95,37 +102,35 @@ func (a *LiveRecords) FirstExpiring(s record.Stream) uint64 {
 	return math.MaxUint64
 }
 
-// in returns the listed offsets in [first, next), and where in that range the list's knowledge ends.
-func (a *LiveRecords) in(s record.Stream, first, next uint64) (known []uint64, end uint64) {
-	l := a.streams[s]
-	end = min(next, l.next)
-	from, _ := slices.BinarySearch(l.offsets, first)
-	to, _ := slices.BinarySearch(l.offsets, end)
-	return l.offsets[from:max(from, to)], max(first, end)
-}
+// knownUpTo returns where in [first, next) the list's knowledge ends.
+func (l *liveStream) knownUpTo(first, next uint64) uint64 { return max(first, min(next, l.next)) }
 
 // Count returns how many offsets in [first, next) of a stream are needed.
 func (a *LiveRecords) Count(s record.Stream, first, next uint64) uint64 {
-	known, end := a.in(s, first, next)
-	return uint64(len(known)) + next - end
+	l := a.streams[s]
+	end := l.knownUpTo(first, next)
+	return l.offsets.below(end) - l.offsets.below(first) + next - end
 }
 
 // Each calls fn with the ranges that they form, which grow and do not touch.
 func (a *LiveRecords) Each(s record.Stream, first, next uint64, fn func(first, next uint64)) {
-	known, end := a.in(s, first, next)
-	for i := 0; i < len(known); {
-		from := i
-		for i++; i < len(known) && known[i] == known[i-1]+1; i++ {
-			continue
+	l := a.streams[s]
+	end, run := l.knownUpTo(first, next), Range{first, first}
+	extend := func(first, next uint64) {
+		if first > run.Next {
+			if run.First < run.Next {
+				fn(run.First, run.Next)
+			}
+			run.First = first
 		}
-		if i == len(known) && known[i-1]+1 == end {
-			fn(known[from], next)
-			return
-		}
-		fn(known[from], known[i-1]+1)
+		run.Next = next
 	}
-	if end < next {
-		fn(end, next)
+	for offset := range l.offsets.between(first, end) {
+		extend(offset, offset+1)
+	}
+	extend(end, next)
+	if run.First < run.Next {
+		fn(run.First, run.Next)
 	}
 }
 

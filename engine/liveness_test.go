@@ -3,6 +3,7 @@ package engine
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 )
 
@@ -66,5 +67,28 @@ func TestLiveRecords(t *testing.T) {
 	}
 	if other := KVStream((bucket + 1) % KVBuckets); a.Count(other, 5, 9) != 4 {
 		t.Fatal("of what is not known everything is alive")
+	}
+}
+
+func TestOffsetSetAcrossBlocks(t *testing.T) {
+	const block = 1 << offsetBlockBits
+	want := []uint64{block - 1, block, block + 63, block + 64, 3*block + 5, 4*block - 1, 1 << 50}
+	b := offsetSetBuilder{}
+	for _, offset := range slices.Backward(want) {
+		b.add(offset)
+	}
+	set, edges := b.finish(new(longWork)), []uint64{0, 2*block + 7, 1 << 60}
+	for _, offset := range want {
+		edges = append(edges, offset-1, offset, offset+1)
+	}
+	for _, first := range edges {
+		from, _ := slices.BinarySearch(want, first)
+		for _, next := range edges {
+			to, _ := slices.BinarySearch(want, max(first, next))
+			got := slices.Collect(set.between(first, next))
+			if set.below(first) != uint64(from) || !slices.Equal(got, want[from:to]) {
+				t.Fatalf("[%d, %d) has %v, after %d", first, next, got, set.below(first))
+			}
+		}
 	}
 }

@@ -51,6 +51,7 @@ func (e *Engine) NeededBefore(begin uint64, first func(record.Stream) uint64) ma
 	}
 	for _, shard := range e.shards {
 		for _, live := range shard.LiveSnapshots() {
+			live.Release() // only its stream and its end matter here
 			below := min(first(live.stream), live.next)
 			held := func(s record.Stream) Range {
 				if s == live.stream {

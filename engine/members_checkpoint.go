@@ -42,10 +42,10 @@ func captureMembers(c *Capture) encoder {
 		dst = le.AppendUint64(dst, asOf)
 		dst = le.AppendUint32(dst, uint32(len(list)))
 		for _, m := range list {
-			dst = m.appendTo(dst)
+			dst = c.encoding.appended(m.appendTo(dst))
 		}
 		if slices.ContainsFunc(list, (*Membership).hasPrincipals) {
-			return appendPrincipals(append(dst, withPrincipals), list)
+			return c.appendPrincipals(append(dst, withPrincipals), list)
 		}
 		if hadPatterns {
 			dst = append(dst, withPatterns)
@@ -58,10 +58,10 @@ func (m *Membership) hasPrincipals() bool {
 	return slices.ContainsFunc(m.members, func(a Member) bool { return a.Principal != "" })
 }
 
-func appendPrincipals(dst []byte, list []*Membership) []byte {
+func (c *Capture) appendPrincipals(dst []byte, list []*Membership) []byte {
 	for _, m := range list {
 		for i := range m.members {
-			dst = appendPrefixed(dst, m.members[i].Principal)
+			dst = c.encoding.appended(appendPrefixed(dst, m.members[i].Principal))
 		}
 	}
 	return dst

@@ -69,6 +69,7 @@ func (c *Capture) appendMetadata(dst []byte) []byte {
 			if g.metadata != "" {
 				dst = appendUvarints(dst, uint64(p.stream.Topic), uint64(p.stream.Partition), uint64(len(g.name)))
 				dst = appendPrefixed(append(dst, g.name...), g.metadata)
+				dst = c.encoding.appended(dst)
 			}
 		}
 	}

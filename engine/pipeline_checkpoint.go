@@ -37,7 +37,7 @@ func capturePipelines(c *Capture) encoder {
 			dst = le.AppendUint32(dst, p.id)
 			dst = le.AppendUint64(dst, p.created)
 			dst = le.AppendUint32(dst, uint32(len(body)))
-			dst = append(dst, body...)
+			dst = c.encoding.appended(append(dst, body...))
 		}
 		return dst
 	}

@@ -277,7 +277,7 @@ func TestAStepCostsTheSameWithManyPositions(t *testing.T) {
 		n := uint64(0)
 		return allocatedBytes(func() {
 			n++
-			captureJournals(&Capture{engine: w.e})
+			captureJournals(&Capture{encoding: new(encoding), engine: w.e})
 			w.journal(p, n%2 == 0, 1, PipelinePage{0, 2, 0, n, n + 1})
 			w.e.neededByJournals(record.Stream{Topic: 2}, n)
 		})

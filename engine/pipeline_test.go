@@ -622,7 +622,7 @@ func TestImpossiblePipelinesInACheckpoint(t *testing.T) {
 		"list":     {capture: capturePipelines, restore: restorePipelines},
 		"progress": {capture: captureProgress, restore: restoreProgress},
 	} {
-		good := x.capture(&Capture{engine: w.e})(nil)
+		good := x.capture(&Capture{encoding: new(encoding), engine: w.e})(nil)
 		restore := func(b []byte) error {
 			e := New(Config{Shards: 2})
 			for id := uint32(1); id <= 3; id++ {

@@ -274,23 +274,26 @@ func captureProducers(c *Capture) encoder { return c.appendProducers }
 //	             × ( id u64 | time_ms u64 | epoch u16 | 5 × ( offset u64 | sequence u32 | count u32 ) ) )
 func (c *Capture) appendProducers(dst []byte) []byte {
 	le := binary.LittleEndian
-	at := len(dst)
 	count := uint32(0)
-	dst = le.AppendUint32(dst, 0)
 	for p := range c.eachPartition {
 		if p.producers != nil {
-			dst = p.producers.appendTo(le.AppendUint32(le.AppendUint32(dst, p.stream.Topic), p.stream.Partition))
 			count++
 		}
 	}
 	if count == 0 {
-		return dst[:at]
+		return dst
 	}
-	le.PutUint32(dst[at:], count)
+	dst = le.AppendUint32(dst, count)
+	for p := range c.eachPartition {
+		if p.producers != nil {
+			dst = le.AppendUint32(le.AppendUint32(dst, p.stream.Topic), p.stream.Partition)
+			dst = p.producers.appendTo(dst, c.encoding)
+		}
+	}
 	return dst
 }
 
-func (t *producerTable) appendTo(dst []byte) []byte {
+func (t *producerTable) appendTo(dst []byte, work *encoding) []byte {
 	le := binary.LittleEndian
 	dst = le.AppendUint32(le.AppendUint64(dst, t.forgotten), uint32(len(t.list)))
 	for _, r := range t.list {
@@ -298,6 +301,7 @@ func (t *producerTable) appendTo(dst []byte) []byte {
 		for _, b := range r.batches {
 			dst = le.AppendUint32(le.AppendUint32(le.AppendUint64(dst, b.offset), b.first), b.count)
 		}
+		dst = work.appended(dst)
 	}
 	return dst
 }

@@ -27,21 +27,9 @@ func (c *Capture) appendQueues(dst []byte) []byte {
 	if len(all) == 0 {
 		return dst
 	}
-	// Millions of jobs make most of a checkpoint, so a buffer that is too large or has to grow is much garbage.
-	size, scratch := 0, []byte(nil)
+	dst = appendUvarints(dst, uint64(len(all)))
 	for i := range all {
-		for l := range all[i].allLanes {
-			before := uint64(0)
-			for j := range l.jobs.all {
-				scratch = j.appendTo(scratch[:0], before)
-				size, before = size+len(scratch), j.offset
-				c.encoding.step()
-			}
-		}
-	}
-	dst = appendUvarints(c.encoding.expect(dst, size+size/32), uint64(len(all)))
-	for i := range all {
-		dst = all[i].appendTo(dst, &c.encoding)
+		dst = all[i].appendTo(dst, c.encoding)
 	}
 	return dst
 }
@@ -71,7 +59,7 @@ func appendPrefixed[T ~string | []byte](dst []byte, all ...T) []byte {
 	return dst
 }
 
-func (s *QueueState) appendTo(b []byte, work *longWork) []byte {
+func (s *QueueState) appendTo(b []byte, work *encoding) []byte {
 	b = appendUvarints(appendShortName(appendUvarints(b, uint64(s.Topic)), s.Name), s.ID)
 	t, at := s.Totals, s.move
 	b = appendUvarints(s.Settings.appendTo(b, s.flagged), t.Delivered, t.Retried, t.Acked, t.Dead, t.Expired,
@@ -83,6 +71,7 @@ func (s *QueueState) appendTo(b []byte, work *longWork) []byte {
 		}
 		b = appendUvarints(b,
 			uint64(l.stream.Topic), uint64(l.stream.Partition), l.next, l.end, l.written, l.letters, uint64(jobs))
+		b = work.appended(b)
 		before := uint64(0)
 		for j := range l.jobs.all {
 			b, before = j.appendTo(b, before), j.offset

@@ -219,6 +219,7 @@ func (c *Capture) appendControl(dst []byte) []byte {
 		for l := range q.allLanes {
 			for _, offset := range l.passed {
 				dst = appendUvarints(dst, uint64(l.stream.Topic), uint64(l.stream.Partition), offset)
+				dst = c.encoding.appended(dst)
 			}
 		}
 	}

@@ -93,6 +93,7 @@ func (c *Capture) appendForeign(dst []byte) []byte {
 			for _, s := range l.foreign {
 				dst = appendShortName(appendUvarints(dst, uint64(q.Topic)), q.Name)
 				dst = appendUvarints(dst, uint64(l.stream.Topic), uint64(l.stream.Partition), s.First, s.Next, s.count)
+				dst = c.encoding.appended(dst)
 			}
 		}
 	}

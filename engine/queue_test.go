@@ -522,9 +522,9 @@ func TestSnapshotOfAGroupCopiesNothingAndStays(t *testing.T) {
 	if n := testing.AllocsPerRun(10, func() { snapshot = q.state.clone() }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
-	before := snapshot.appendTo(nil, new(longWork))
+	before := snapshot.appendTo(nil, new(encoding))
 	reject(queueNodeSize)
-	if !slices.Equal(snapshot.appendTo(nil, new(longWork)), before) {
+	if !slices.Equal(snapshot.appendTo(nil, new(encoding)), before) {
 		t.Error("the snapshot has changed with the group")
 	}
 }

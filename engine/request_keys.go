@@ -161,7 +161,7 @@ func captureRequestKeys(c *Capture) encoder {
 		for i, all := range snapshots {
 			if keys := all.Unexpired(c.timeMs, c.windowMs); keys.Len() > 0 {
 				dst = appendUvarints(appendPrefixed(dst, prefixes[i]), uint64(keys.Len()))
-				dst = appendKeys(dst, keys, &c.encoding)
+				dst = appendKeys(dst, keys, c.encoding)
 			}
 		}
 		return dst

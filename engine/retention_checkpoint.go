@@ -18,7 +18,7 @@ type capturedIndex struct {
 	*sparseIndex
 }
 
-// capturedRetention is the content of extension 1 for one shard, or for all.
+// captureRetention encodes the policies, and the indexes that were collected with their partitions.
 //
 //	extension 1  has u8, 1: policies follow | policies | indexes u32 | × index
 //	policies     last u32: the highest topic id | every ttl_ms u64, max_bytes u64 | topics u32 | × topic |
@@ -33,74 +33,56 @@ type capturedIndex struct {
 //
 // Checkpoints without the extension predate retention. Their partitions get a sparse index without marks, and all their
 // messages count as written when the checkpoint was made.
-type capturedRetention struct {
-	topics  *topicList // nil: no policies
-	every   Policy
-	indexes []capturedIndex
-}
-
 func captureRetention(c *Capture) encoder { return c.appendRetention }
 
-// appendRetention encodes the policies, and the indexes that were collected with their partitions.
 func (c *Capture) appendRetention(dst []byte) []byte {
-	var r capturedRetention
-	if c.includesCatalogue() && (c.topics.last > 0 || c.every != (Policy{})) {
-		r.topics, r.every = c.topics, c.every
+	indexes := 0
+	for p := range c.eachPartition {
+		if p.index != nil {
+			indexes += len(p.index.delays) + 1
+		}
 	}
+	switch {
+	case c.includesCatalogue() && (c.topics.last > 0 || c.every != (Policy{})):
+		dst = c.appendPolicies(append(dst, 1))
+	case indexes > 0:
+		dst = append(dst, 0)
+	default:
+		return dst
+	}
+	dst = binary.LittleEndian.AppendUint32(dst, uint32(indexes))
 	for p := range c.eachPartition {
 		if p.index != nil {
 			for _, s := range p.index.delays {
-				r.indexes = append(r.indexes, capturedIndex{p.stream, s.asIndex(p.floor)})
+				dst = capturedIndex{p.stream, s.asIndex(p.floor)}.appendTo(dst)
 			}
-			r.indexes = append(r.indexes, capturedIndex{p.stream, p.index})
+			dst = c.encoding.appended(capturedIndex{p.stream, p.index}.appendTo(dst))
 		}
-	}
-	if r.topics == nil && len(r.indexes) == 0 {
-		return dst
-	}
-	return r.appendTo(dst)
-}
-
-func (c *capturedRetention) appendTo(dst []byte) []byte {
-	le := binary.LittleEndian
-	if c.topics == nil {
-		dst = append(dst, 0)
-	} else {
-		dst = c.appendPolicies(append(dst, 1))
-	}
-	dst = le.AppendUint32(dst, uint32(len(c.indexes)))
-	for i := range c.indexes {
-		dst = c.indexes[i].appendTo(dst)
 	}
 	return dst
 }
 
-func (c *capturedRetention) appendPolicies(dst []byte) []byte {
-	le := binary.LittleEndian
-	dst = le.AppendUint32(dst, c.topics.last)
-	dst = c.every.appendTo(dst)
-	at := len(dst)
-	topics := uint32(0)
-	partitions := uint32(0)
-	dst = le.AppendUint32(dst, 0)
+func (c *Capture) appendPolicies(dst []byte) []byte {
+	le, e := binary.LittleEndian, c.encoding
+	var topics, partitions uint64
+	dst, count := e.appendBlank(c.every.appendTo(le.AppendUint32(dst, c.topics.last)), 4)
 	for t := range c.topics.all {
 		if t.Policy() != (Policy{}) {
-			dst = t.Policy().appendTo(le.AppendUint32(dst, t.id))
+			dst = e.appended(t.Policy().appendTo(le.AppendUint32(dst, t.id)))
 			topics++
 		}
 	}
-	le.PutUint32(dst[at:], topics)
-	at = len(dst)
-	dst = le.AppendUint32(dst, 0)
+	e.fill(dst, count, topics)
+	dst, count = e.appendBlank(dst, 4)
 	for t := range c.topics.all {
 		for i := range t.Partitions() {
 			if own, ok := t.own[i]; ok {
-				dst = own.appendTo(le.AppendUint32(le.AppendUint32(dst, t.id), i))
+				dst = e.appended(own.appendTo(le.AppendUint32(le.AppendUint32(dst, t.id), i)))
 				partitions++
 			}
 		}
 	}
-	le.PutUint32(dst[at:], partitions)
+	e.fill(dst, count, partitions)
 	return dst
 }
 
@@ -108,7 +90,7 @@ func (p Policy) appendTo(dst []byte) []byte {
 	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(dst, p.TTLMs), p.MaxBytes)
 }
 
-func (l *capturedIndex) appendTo(dst []byte) []byte {
+func (l capturedIndex) appendTo(dst []byte) []byte {
 	le := binary.LittleEndian
 	dst = le.AppendUint32(dst, l.stream.Topic)
 	dst = le.AppendUint32(dst, l.stream.Partition)

@@ -191,7 +191,7 @@ func (t *Topic) withOnlyUnfinished(on bool) *Topic {
 func (c *Capture) appendUnfinished(dst []byte) []byte {
 	for t := range c.topics.all {
 		if t.spec.OnlyUnfinished && c.includesCatalogue() {
-			dst = appendUvarints(dst, uint64(t.id))
+			dst = c.encoding.appended(appendUvarints(dst, uint64(t.id)))
 		}
 	}
 	return dst

@@ -272,7 +272,7 @@ func captureSchemas(c *Capture) encoder {
 				panic(fmt.Sprintf("bug: schema %d in the registry: %v", sc.ID, err))
 			}
 			dst = le.AppendUint32(dst, uint32(len(body)))
-			dst = append(dst, body...)
+			dst = c.encoding.appended(append(dst, body...))
 		}
 		return dst
 	}

@@ -249,7 +249,7 @@ func TestSchemaCommandsThatDoNotFollow(t *testing.T) {
 
 func TestImpossibleSchemasInACheckpoint(t *testing.T) {
 	w := sampleSchemas(t)
-	good := captureSchemas(&Capture{engine: w.e})(nil)
+	good := captureSchemas(&Capture{encoding: new(encoding), engine: w.e})(nil)
 	restore := func(b []byte) error {
 		d := codec.NewReader(b)
 		if err := restoreSchemas(New(Config{}), &d); err != nil {

@@ -242,11 +242,12 @@ func TestOptionalExtensionMayBeAWriterWithoutAPosition(t *testing.T) {
 	body := bytes.Repeat([]byte("x"), 300)
 	name := append(binary.LittleEndian.AppendUint32(nil, optionalTagMin+9), body...)
 	tag, content := uint32(writersTag), appendPrefixed([]byte(wrapperStart), string(name), "")
-	if inner, got := unwrapExtension(tag, content); inner != optionalTagMin+9 || !bytes.Equal(got, body) {
+	inner, unwrapped := unwrapExtension(tag, codec.NewReader(content))
+	if got := unwrapped.Rest(); inner != optionalTagMin+9 || !bytes.Equal(got, body) {
 		t.Errorf("unwrapped as %d %q", inner, got)
 	}
 	writer := appendPrefixed([]byte(wrapperStart), string(binary.LittleEndian.AppendUint32(nil, sessionsTag)), "1")
-	if inner, _ := unwrapExtension(writersTag, writer); inner != writersTag {
+	if inner, _ := unwrapExtension(writersTag, codec.NewReader(writer)); inner != writersTag {
 		t.Errorf("a real writer is taken for extension %d", inner)
 	}
 	unknown := codec.NewReader(body)

@@ -276,7 +276,8 @@ func (st *Streams) Parts(stream *DurableStream, from uint64, most int) []StreamP
 // liveAppends says that StreamLog needs only the appends that can be read.
 func (s *Shard) liveAppends() []LiveSnapshot {
 	if st := &s.engine.streams; st.owner == s && st.next > 0 {
-		return []LiveSnapshot{{StreamLog, st.next, st.table.snapshot().offsets}}
+		table := st.table.snapshot()
+		return []LiveSnapshot{{StreamLog, st.next, table.paths, table.offsets}}
 	}
 	return nil
 }

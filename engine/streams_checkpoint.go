@@ -38,16 +38,16 @@ func captureStreams(c *Capture) encoder {
 	asOf := st.asOf
 	next := st.next
 	table := st.table.snapshot()
+	c.views = append(c.views, table.paths)
 	return func(dst []byte) []byte {
-		const bytesTypical = 48
 		le := binary.LittleEndian
-		dst = c.encoding.expect(dst, table.count*bytesTypical)
 		dst = le.AppendUint64(le.AppendUint64(le.AppendUint64(dst, asOf), next), uint64(table.count))
 		var before []byte
 		var contentType unique.Handle[string]
-		table.ascend(nil, func(path []byte, s *DurableStream) bool {
+		table.each(func(path []byte, s *DurableStream) bool {
 			shared := btree.CommonPrefix(before, path)
-			dst = s.appendTo(appendPrefixed(appendUvarints(dst, uint64(shared)), path[shared:]), contentType)
+			dst = appendPrefixed(appendUvarints(dst, uint64(shared)), path[shared:])
+			dst = s.appendTo(dst, contentType, c.encoding)
 			before, contentType = append(before[:0], path...), s.contentType
 			dst = c.encoding.appended(dst)
 			return true
@@ -56,7 +56,7 @@ func captureStreams(c *Capture) encoder {
 	}
 }
 
-func (s *DurableStream) appendTo(dst []byte, typeBefore unique.Handle[string]) []byte {
+func (s *DurableStream) appendTo(dst []byte, typeBefore unique.Handle[string], work *encoding) []byte {
 	flags := flagIf(s.contentType != typeBefore, flagNewType) | flagIf(s.writers != nil, flagWriters) |
 		flagIf(s.closedByProducer, flagClosedByProducer) | flagIf(s.Sliding, flagSliding) |
 		flagIf(s.ExpiryMs != 0, flagExpires) | flagIf(s.fork != nil, flagFork) | flagIf(s.Closed, flagClosed) |
@@ -87,7 +87,7 @@ func (s *DurableStream) appendTo(dst []byte, typeBefore unique.Handle[string]) [
 		if offset := s.appends.at(i); offset != LostAppend {
 			delta, end = offset+1-end, offset+1
 		}
-		dst = binary.AppendUvarint(dst, delta)
+		dst = work.appended(binary.AppendUvarint(dst, delta))
 	}
 	return dst
 }

@@ -18,13 +18,14 @@ const LostAppend = math.MaxUint64
 // streamTable holds the applied durable streams. A tree of paths keeps them in order and knows which expires next; its
 // items have no pointers, so they refer to a slot.
 //
-// Like the tree, it is copy-on-write: a snapshot starts a new epoch, and a chunk or stream from an earlier epoch is
-// cloned before it changes.
+// The slots are copy-on-write: a snapshot starts a new epoch, and a chunk or stream from an earlier epoch is cloned
+// before it changes.
 type streamTable struct {
 	paths  btree.Tree // an item's offset is the slot
 	chunks []*streamChunk
 	free   []uint64 // slots
 	count  int
+	epoch  uint64
 
 	bytes int64 // of all streams, without the tree
 }
@@ -34,9 +35,32 @@ type streamChunk struct {
 	slots [streamChunkSlots]*DurableStream
 }
 
-// snapshot is the table as it is now, for any goroutine to read.
-func (t *streamTable) snapshot() *streamTable {
-	return &streamTable{paths: t.paths.Snapshot(), chunks: slices.Clone(t.chunks), count: t.count}
+// streamSnapshot is the table at one moment, for any goroutine to read. Its view must be closed.
+type streamSnapshot struct {
+	paths  *btree.View
+	chunks []*streamChunk
+	count  int
+}
+
+func (t *streamTable) snapshot() *streamSnapshot { return t.snapshotOf(&t.paths) }
+
+func (t *streamTable) snapshotOf(paths *btree.Tree) *streamSnapshot {
+	t.epoch++
+	return &streamSnapshot{paths: paths.View(), chunks: slices.Clone(t.chunks), count: t.count}
+}
+
+func (t *streamSnapshot) at(slot uint64) *DurableStream {
+	return t.chunks[slot/streamChunkSlots].slots[slot%streamChunkSlots]
+}
+
+// source returns the stream that s was forked from.
+func (t *streamSnapshot) source(s *DurableStream) *DurableStream {
+	it, _ := t.paths.Get([]byte(s.fork.source))
+	return t.at(it.Offset)
+}
+
+func (t *streamSnapshot) each(fn func(path []byte, s *DurableStream) bool) {
+	t.paths.Ascend(func(path []byte, it *btree.Item) bool { return fn(path, t.at(it.Offset)) })
 }
 
 func (t *streamTable) at(slot uint64) *DurableStream {
@@ -45,8 +69,8 @@ func (t *streamTable) at(slot uint64) *DurableStream {
 
 func (t *streamTable) set(slot uint64, s *DurableStream) {
 	c := &t.chunks[slot/streamChunkSlots]
-	if (*c).epoch != t.paths.Epoch() {
-		*c = &streamChunk{t.paths.Epoch(), (*c).slots}
+	if (*c).epoch != t.epoch {
+		*c = &streamChunk{t.epoch, (*c).slots}
 	}
 	(*c).slots[slot%streamChunkSlots] = s
 }
@@ -65,9 +89,9 @@ func (t *streamTable) edit(path []byte) *DurableStream {
 		return nil
 	}
 	s := t.at(it.Offset)
-	if s.epoch != t.paths.Epoch() {
+	if s.epoch != t.epoch {
 		s = s.clone()
-		s.epoch = t.paths.Epoch()
+		s.epoch = t.epoch
 		t.set(it.Offset, s)
 	}
 	return s
@@ -96,9 +120,9 @@ func (t *streamTable) place(s *DurableStream) uint64 {
 	if n := len(t.free) - 1; n >= 0 {
 		slot, t.free = t.free[n], t.free[:n]
 	} else if slot%streamChunkSlots == 0 {
-		t.chunks = append(t.chunks, &streamChunk{epoch: t.paths.Epoch()})
+		t.chunks = append(t.chunks, &streamChunk{epoch: t.epoch})
 	}
-	s.epoch = t.paths.Epoch()
+	s.epoch = t.epoch
 	t.set(slot, s)
 	t.count++
 	t.recount(s)
@@ -122,10 +146,16 @@ func (t *streamTable) ascend(from []byte, fn func(path []byte, s *DurableStream)
 // are the ones that a live fork inherits, directly or through other deleted forks. That number never grows, because a
 // deleted stream cannot be forked.
 func (t *streamTable) eachReadable(fn func(path []byte, s *DurableStream, own uint64) bool) {
+	now := streamSnapshot{paths: t.paths.View(), chunks: t.chunks}
+	defer now.paths.Close()
+	now.eachReadable(fn)
+}
+
+func (t *streamSnapshot) eachReadable(fn func(path []byte, s *DurableStream, own uint64) bool) {
 	reach := map[uint64]uint64{} // by the id of a deleted stream: how many appends, inherited ones included
-	t.ascend(nil, func(_ []byte, s *DurableStream) bool {
+	t.each(func(_ []byte, s *DurableStream) bool {
 		for n, live := s.Length, !s.Deleted; live && s.fork != nil; {
-			n, s = min(n, s.inherited()), t.get([]byte(s.fork.source))
+			n, s = min(n, s.inherited()), t.source(s)
 			if !s.Deleted || n <= reach[s.ID] {
 				break
 			}
@@ -133,7 +163,7 @@ func (t *streamTable) eachReadable(fn func(path []byte, s *DurableStream, own ui
 		}
 		return true
 	})
-	t.ascend(nil, func(path []byte, s *DurableStream) bool {
+	t.each(func(path []byte, s *DurableStream) bool {
 		if s.Deleted {
 			return fn(path, s, max(reach[s.ID], s.inherited())-s.inherited())
 		}
@@ -141,23 +171,16 @@ func (t *streamTable) eachReadable(fn func(path []byte, s *DurableStream, own ui
 	})
 }
 
-// offsets is LiveSnapshot.offsets for the appends that can be read. LostAppend may be among them.
-func (t *streamTable) offsets(work *longWork) (all []uint64, expiring uint64) {
-	var pieces [][]uint64
-	expiring = math.MaxUint64
+// offsets is LiveSnapshot.offsets for the appends that can be read.
+func (t *streamSnapshot) offsets(add func(offset uint64, expires bool)) {
 	t.eachReadable(func(_ []byte, s *DurableStream, own uint64) bool {
-		work.step()
-		if own > 0 && s.ExpiryMs != 0 && !s.Deleted {
-			expiring = min(expiring, s.appends.at(0))
+		for i := range own {
+			if offset := s.appends.at(i); offset != LostAppend {
+				add(offset, s.ExpiryMs != 0 && !s.Deleted)
+			}
 		}
-		whole, rest := min(own/appendChunkLength, uint64(len(s.appends.full))), s.appends.last
-		if whole < uint64(len(s.appends.full)) {
-			rest = s.appends.full[whole]
-		}
-		pieces = append(append(pieces, s.appends.full[:whole]...), rest[:own-whole*appendChunkLength])
 		return true
 	})
-	return slices.Concat(pieces...), expiring
 }
 
 // clone shares the index, of which only the newer copy may grow.

@@ -181,7 +181,7 @@ func captureSubjects(c *Capture) encoder {
 	return func(dst []byte) []byte {
 		dst = appendUvarints(dst, asOf)
 		for _, s := range list {
-			dst = s.appendTo(dst)
+			dst = c.encoding.appended(s.appendTo(dst))
 		}
 		return dst
 	}

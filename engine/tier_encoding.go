@@ -177,7 +177,7 @@ func captureTiers(c *Capture) encoder {
 		rules = append(rules, patterns...)
 		dst = appendUvarints(dst, asOf, uint64(len(rules)))
 		for _, r := range rules {
-			dst = r.appendTo(dst, true)
+			dst = c.encoding.appended(r.appendTo(dst, true))
 		}
 		for m := range manifests {
 			gaps := e.Gaps(ManifestStream(m.Topic), m.First)

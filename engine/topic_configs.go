@@ -96,6 +96,7 @@ func (c *Capture) appendConfigs(dst []byte) []byte {
 	for t := range c.topics.all {
 		if configs := joinTag(t.tag, t.Configs()); configs != "" && c.includesCatalogue() {
 			dst = appendPrefixed(appendUvarints(dst, uint64(t.id)), configs)
+			dst = c.encoding.appended(dst)
 		}
 	}
 	return dst

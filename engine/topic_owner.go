@@ -203,6 +203,7 @@ func (c *Capture) appendOwners(dst []byte) []byte {
 	for t := range c.topics.all {
 		if t.owner != "" && c.includesCatalogue() {
 			dst = appendPrefixed(appendUvarints(dst, uint64(t.id)), t.owner)
+			dst = c.encoding.appended(dst)
 		}
 	}
 	return dst

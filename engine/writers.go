@@ -161,7 +161,7 @@ func (c *Capture) appendWriters(dst []byte) []byte {
 	for p := range c.eachPartition {
 		for w := range p.writers.All {
 			dst = appendUvarints(dst, uint64(p.stream.Topic), uint64(p.stream.Partition), w.TimeMs)
-			dst = appendPrefixed(dst, w.Name, w.Position)
+			dst = c.encoding.appended(appendPrefixed(dst, w.Name, w.Position))
 		}
 	}
 	return dst

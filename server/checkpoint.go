@@ -1,6 +1,7 @@
 package server
 
 import (
+	"io"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,12 +14,8 @@ import (
 // A checkpoint is made when a segment is full, on a clean stop, and when it lets the reclaimer free much space. A
 // failed checkpoint only slows the next start, so it is logged rather than returned.
 
-const (
-	// captureTimeout bounds the wait for the loops' state.
-	captureTimeout = time.Minute
-	// keptBufferBytesMax is the largest buffer that is kept for the next checkpoint, on a large machine.
-	keptBufferBytesMax = 64 << 20
-)
+// captureTimeout bounds the wait for the loops' state.
+const captureTimeout = time.Minute
 
 // checkpoints is what a store knows of them.
 type checkpoints struct {
@@ -32,10 +29,6 @@ type checkpoints struct {
 	segments   atomic.Uint64 // how many have been sealed since the start
 	grownBytes atomic.Int64  // of the log since the last one: what the start has replayed, and the segments filled
 	writing    sync.Mutex
-
-	// buffers holds the *[]byte of the last one until the collector takes it. Clearing a new one, page fault by page
-	// fault, takes longer than the encoding, and cannot rest.
-	buffers sync.Pool
 }
 
 // Checkpoints implements maintenance.Node.
@@ -73,7 +66,7 @@ func (st *store) sealed(last uint64) {
 // Checkpoint makes one at index, which the loops have applied, unless there is one as new.
 func (st *store) Checkpoint(index uint64) {
 	if index > st.checkpoints.newest.Load() {
-		st.captureState(func(payload []byte) { st.writeNewer(index, payload) })
+		st.captureState(func(state []*engine.Capture) { st.writeNewer(index, state) })
 	}
 }
 
@@ -83,14 +76,14 @@ func (st *store) Checkpoint(index uint64) {
 func (st *store) CheckpointBoth() bool {
 	c, index := &st.checkpoints, st.Synced()
 	if index > c.both.Load() {
-		st.captureState(func(payload []byte) {
+		st.captureState(func(state []*engine.Capture) {
 			c.writing.Lock()
 			defer c.writing.Unlock()
 			if index <= c.both.Load() { // another call has overtaken this one
 				return
 			}
 			replayable := index > 1 && index >= st.log.FirstIndex()
-			if (!replayable || st.writeCheckpoint(index-1, payload)) && st.writeCheckpoint(index, payload) {
+			if (!replayable || st.writeCheckpoint(index-1, state)) && st.writeCheckpoint(index, state) {
 				c.both.Store(index)
 			}
 		})
@@ -100,42 +93,23 @@ func (st *store) CheckpointBoth() bool {
 
 // RewriteCheckpoint implements maintenance.Node.
 func (st *store) RewriteCheckpoint(index uint64) {
-	st.captureState(func(payload []byte) {
-		if err := st.log.WriteCheckpoint(index, payload); err != nil {
-			st.o.Logger.Warn("checkpoint failed", "index", index, "error", err)
-		}
-	})
+	st.captureState(func(state []*engine.Capture) { st.storeState(index, state) })
 }
 
 // captureState calls write with the loops' state, which it must not keep.
-func (st *store) captureState(write func(payload []byte)) {
+func (st *store) captureState(write func(state []*engine.Capture)) {
 	capture := st.checkpoints.capture.Load()
 	if capture == nil {
 		return
 	}
 	defer st.slow.Begin(slow.Checkpoint).End()
-	taken := make(chan []*engine.Capture, 1)
-	(*capture)(func(all []*engine.Capture) { taken <- all })
-	select {
-	case all := <-taken:
-		payload := engine.AppendCaptures(st.checkpoints.buffer(), all, st.log.Pauser(slow.Checkpoint))
-		write(payload)
-		if cap(payload) <= st.o.Config.Budget().Share(keptBufferBytesMax) {
-			st.checkpoints.buffers.Put(&payload)
-		}
-	case <-st.lifetime.Done():
-	case <-time.After(captureTimeout):
+	switch state, ok := maintenance.AwaitLoops(st.lifetime, captureTimeout, *capture); {
+	case ok:
+		defer engine.ReleaseAll(state)
+		write(state)
+	case st.lifetime.Err() == nil:
 		st.o.Logger.Warn("checkpoint skipped: the loops did not respond")
 	}
-}
-
-// buffer returns one that will probably hold the next checkpoint.
-func (c *checkpoints) buffer() []byte {
-	last := c.bytes.Load()
-	if b, ok := c.buffers.Get().(*[]byte); ok && int64(cap(*b)) >= last {
-		return (*b)[:0]
-	}
-	return make([]byte, 0, last+last/8)
 }
 
 // lastCheckpoint makes one after the loops have stopped. A cluster node has made its own before (Server.Stop).
@@ -144,7 +118,7 @@ func (st *store) lastCheckpoint() {
 	if st.log.Err() != nil || st.cluster != nil || !st.log.Delivered() {
 		return
 	}
-	st.writeNewer(st.log.Durable(), engine.EncodeCaptures(st.captureStopped()))
+	st.writeNewer(st.log.Durable(), st.captureStopped())
 }
 
 // captureStopped takes the state while no loop runs.
@@ -157,25 +131,44 @@ func (st *store) captureStopped() []*engine.Capture {
 }
 
 // writeNewer writes a checkpoint unless there is one as new.
-func (st *store) writeNewer(index uint64, payload []byte) {
+func (st *store) writeNewer(index uint64, state []*engine.Capture) {
 	c := &st.checkpoints
 	c.writing.Lock()
 	defer c.writing.Unlock()
 	if index > c.newest.Load() {
-		st.writeCheckpoint(index, payload)
+		st.writeCheckpoint(index, state)
 	}
 }
 
 // writeCheckpoint reports whether it succeeded. Under checkpoints.writing.
-func (st *store) writeCheckpoint(index uint64, payload []byte) bool {
+func (st *store) writeCheckpoint(index uint64, state []*engine.Capture) bool {
 	c := &st.checkpoints
-	c.bytes.Store(int64(len(payload)))
 	c.grownBytes.Store(0)
-	if err := st.log.WriteCheckpoint(index, payload); err != nil {
-		st.o.Logger.Warn("checkpoint failed", "index", index, "error", err)
+	if !st.storeState(index, state) {
 		return false
 	}
 	c.newest.Store(max(index, c.newest.Load()))
 	st.maintenance.Wake()
 	return true
 }
+
+// storeState encodes the state into a checkpoint's file, and reports whether that succeeded.
+func (st *store) storeState(index uint64, state []*engine.Capture) bool {
+	encode := func(out io.WriterAt, pause func(int64)) error {
+		size, err := engine.WriteCaptures(out, state, pause)
+		st.checkpoints.bytes.Store(size)
+		return err
+	}
+	if st.log.ShortOfSpace() { // the log must know how much to leave free, and the last size may be far off
+		_ = encode(discardAt{}, st.log.Pauser(slow.Checkpoint)) // only writing can fail
+	}
+	err := st.log.EncodeCheckpoint(index, st.checkpoints.bytes.Load(), encode)
+	if err != nil {
+		st.o.Logger.Warn("checkpoint failed", "index", index, "error", err)
+	}
+	return err == nil
+}
+
+type discardAt struct{}
+
+func (discardAt) WriteAt(p []byte, _ int64) (int, error) { return len(p), nil }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -90,17 +91,14 @@ func openOnce(o *Options, slowLog *slow.Log) (*store, error) {
 	if st.installed, err = prepareDir(o); err != nil {
 		return nil, err
 	}
-	index, payload, err := aof.LoadCheckpoint(o.FS, c.DataDir, logger)
+	index, err := aof.DecodeCheckpoint(o.FS, c.DataDir, logger, func(payload io.Reader, size int64) error {
+		st.checkpoints.bytes.Store(size)
+		return st.engine.RestoreFrom(payload, size)
+	})
 	if err != nil {
 		return nil, fmt.Errorf("checkpoint: %w", err)
 	}
-	if payload != nil {
-		if err := st.engine.Restore(payload); err != nil {
-			return nil, fmt.Errorf("checkpoint at index %d: %w", index, err)
-		}
-	}
 	st.checkpoints.newest.Store(index)
-	st.checkpoints.bytes.Store(int64(len(payload)))
 	logOptions := aof.Options{
 		FS: o.FS, Dir: c.DataDir, SegmentBytes: c.SegmentBytes, TailBytes: c.TailBytes, Logger: logger,
 		WritersMax: c.Shards, InFlightMax: c.CommitsInFlightMax(), FrameBytesMax: frameBytesMax(c),

@@ -26,7 +26,12 @@ type FS interface {
 // A failed write removes tmp, because it may be what fills the disk. A crash can leave it behind, so the directory's
 // owner must ignore or remove it.
 func Write(fsys FS, path, tmp string, parts ...[]byte) error {
-	err := fsys.WriteSynced(tmp, parts...)
+	return Publish(fsys, path, tmp, func(tmp string) error { return fsys.WriteSynced(tmp, parts...) })
+}
+
+// Publish is Write for a file that write creates and syncs.
+func Publish(fsys FS, path, tmp string, write func(tmp string) error) error {
+	err := write(tmp)
 	if err == nil {
 		err = fsys.Rename(tmp, path)
 	}

@@ -10,7 +10,7 @@ import (
 	"ayder/internal/atomicfile"
 )
 
-const writeBytesMax = 1 << 20 // of one call in WriteSynced
+const writeBytesMax = 1 << 20 // of one call in WriteAll
 
 // TmpSuffix marks a file that is still being written.
 const TmpSuffix = ".tmp"
@@ -38,8 +38,15 @@ func ReadFile(fsys FS, path string) ([]byte, error) {
 
 // WriteAtomically is atomicfile.Write under a name that ends in TmpSuffix. A path must have one writer at a time.
 func WriteAtomically(fsys FS, path string, parts ...[]byte) error {
+	return FillAtomically(fsys, path, func(f File) error { return writeParts(f, parts) })
+}
+
+// FillAtomically is WriteAtomically for a file that fill writes.
+func FillAtomically(fsys FS, path string, fill func(File) error) error {
 	release := KeepLinked(fsys, path)
-	err := atomicfile.Write(AtomicFS{fsys}, path, path+TmpSuffix, parts...)
+	err := atomicfile.Publish(AtomicFS{fsys}, path, path+TmpSuffix, func(tmp string) error {
+		return fillSynced(fsys, tmp, fill)
+	})
 	if Failed(err) { // perhaps in the sync of the directory
 		return err
 	}
@@ -110,24 +117,44 @@ func (a AtomicFS) WriteSynced(path string, parts ...[]byte) error {
 }
 
 // WriteSynced creates a file and syncs it. The caller syncs the directory.
-func WriteSynced(fsys FS, path string, parts ...[]byte) (err error) {
+func WriteSynced(fsys FS, path string, parts ...[]byte) error {
+	return fillSynced(fsys, path, func(f File) error { return writeParts(f, parts) })
+}
+
+func fillSynced(fsys FS, path string, fill func(File) error) (err error) {
 	f, err := fsys.Open(path, Create)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	off := int64(0)
-	for _, p := range parts {
-		for len(p) > 0 {
-			n, err := f.WriteAt(p[:min(len(p), writeBytesMax)], off)
-			if err != nil {
-				return err
-			}
-			if n == 0 {
-				return ErrShortWrite
-			}
-			p, off = p[n:], off+int64(n)
-		}
+	if err := fill(f); err != nil {
+		return err
 	}
 	return f.Sync()
+}
+
+func writeParts(f File, parts [][]byte) error {
+	off := int64(0)
+	for _, p := range parts {
+		if err := WriteAll(f, p, off); err != nil {
+			return err
+		}
+		off += int64(len(p))
+	}
+	return nil
+}
+
+// WriteAll writes p at off, and goes on after a short count.
+func WriteAll(f File, p []byte, off int64) error {
+	for len(p) > 0 {
+		n, err := f.WriteAt(p[:min(len(p), writeBytesMax)], off)
+		if err != nil {
+			return err
+		}
+		if n == 0 {
+			return ErrShortWrite
+		}
+		p, off = p[n:], off+int64(n)
+	}
+	return nil
 }

@@ -2,13 +2,11 @@ package format
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
-	"slices"
 
 	"ayder/aof/internal/disk"
 )
@@ -44,15 +42,8 @@ func (c *CheckpointInfo) FileBytes() int64 { return checkpointHeaderBytes + int6
 
 // EncodeCheckpointHeader returns what precedes payload in the file.
 func EncodeCheckpointHeader(index, reach uint64, payload []byte, id LogID) []byte {
-	return CheckpointInfo{Index: index, Reach: reach, Log: id}.HeaderOf(payload)
-}
-
-// HeaderOf encodes c as the header of payload.
-func (c CheckpointInfo) HeaderOf(payload []byte) []byte {
-	c.payloadBytes, c.payloadCRC = uint64(len(payload)), 0
-	for part := range slices.Chunk(payload, ScanAheadBytes) { // a collection stops all loops until a call has returned
-		c.payloadCRC = crc32.Update(c.payloadCRC, castagnoli, part)
-	}
+	c := CheckpointInfo{Index: index, Reach: reach, Log: id}
+	c.payloadBytes, c.payloadCRC = uint64(len(payload)), updateCRC(0, payload)
 	return c.Header()
 }
 
@@ -139,20 +130,8 @@ func VerifyCheckpoint(fsys disk.FS, path string, index uint64) (c CheckpointInfo
 		return c, err
 	}
 	defer f.Close()
-	size, err := f.Size()
-	if err != nil {
-		return c, err
-	}
-	if c, err = ReadCheckpointHeader(f); err != nil {
-		return c, err
-	}
-	crc, payload := crc32.New(castagnoli), io.NewSectionReader(f, checkpointHeaderBytes, size-checkpointHeaderBytes)
-	n, err := io.CopyBuffer(crc, payload, make([]byte, min(size, ScanAheadBytes)))
-	if err != nil {
-		return c, err
-	}
-	disk.DropCache(f)
-	return c, cmp.Or(c.verifyPayload(n, crc.Sum32()), verifyCheckpointName(index, c.Index))
+	defer disk.DropCache(f)
+	return ScanCheckpoint(f, index, nil)
 }
 
 func verifyCheckpointName(named, at uint64) error {

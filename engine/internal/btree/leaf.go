@@ -205,8 +205,12 @@ func (w *leafWriter) leaf(epoch uint64, most int) *node {
 		n.items[i].end = uint16(len(n.keys) - c)
 	}
 	n.refresh()
+	w.reset()
+	return n
+}
+
+func (w *leafWriter) reset() {
 	w.items = w.items[:0]
 	w.full = w.full[:0]
 	w.ends = w.ends[:0]
-	return n
 }

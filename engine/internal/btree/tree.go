@@ -50,9 +50,10 @@ const _ uint = 1<<16 - 1 - 2*leafBytesMax - KeyBytesMax
 // Snapshots are copy-on-write: Snapshot returns the root and starts a new epoch, and a node from an older epoch is
 // copied before it is changed. A snapshot's nodes never change, so any goroutine may walk them.
 type Tree struct {
-	root  *node  // nil: empty
-	epoch uint64 // nodes with another one belong to a snapshot, too
-	bytes int    // of all leaves
+	root  *node   // nil: empty
+	epoch uint64  // nodes with another one belong to a snapshot, too
+	bytes int     // of all leaves
+	views []*View // that may be open
 
 	writers [2]leafWriter // scratch
 }
@@ -138,7 +139,7 @@ func (t *Tree) NextDue() uint64 {
 	return min(t.root.mins.due, t.root.mins.date)
 }
 
-// Bytes estimates the memory of the tree, without what only its snapshots keep.
+// Bytes estimates the memory of the tree, without what only its snapshots and views keep.
 func (t *Tree) Bytes() int { return t.bytes }
 
 // leafSize is a leaf's part of Tree.Bytes. The common prefix counts twice, because the leaf's separator has it too.
@@ -149,9 +150,6 @@ func (n *node) leafSize() int {
 	return leafBytes + len(n.items)*itemBytes + len(n.keys) + int(n.common)
 }
 
-// Epoch returns the number of snapshots taken so far.
-func (t *Tree) Epoch() uint64 { return t.epoch }
-
 // Snapshot returns the tree as it is now. Any goroutine may read it.
 func (t *Tree) Snapshot() Tree {
 	t.epoch++
@@ -160,6 +158,17 @@ func (t *Tree) Snapshot() Tree {
 
 // Put sets the key's item, and returns the previous one.
 func (t *Tree) Put(key []byte, it Item) (before Item, had bool) {
+	if len(t.views) == 0 {
+		return t.put(key, it)
+	}
+	t.lockViews()
+	defer t.unlockViews()
+	before, had = t.put(key, it)
+	t.noteChange(key, before, false)
+	return before, had
+}
+
+func (t *Tree) put(key []byte, it Item) (before Item, had bool) {
 	if t.root == nil {
 		t.root = &node{epoch: t.epoch, mins: minimums{Never, Never, Never}}
 	}
@@ -322,6 +331,11 @@ func (n *node) splitInner() (right *node, sep string) {
 
 // Remove deletes a key, which must be in the tree.
 func (t *Tree) Remove(key []byte) {
+	if len(t.views) > 0 {
+		t.lockViews()
+		defer t.unlockViews()
+		t.noteChange(key, *t.Get(key), true)
+	}
 	t.root = t.own(t.root)
 	t.cut(t.root, key)
 	for t.root != nil && len(t.root.children) == 1 {

@@ -294,26 +294,23 @@ func (r *reclaimer) noteWaits(done aof.Reclaimed, dry bool) {
 // answer.
 func (r *reclaimer) listKeys() bool {
 	r.keysSealed = r.m.Node.Checkpoints().Sealed
-	taken := make(chan []engine.LiveSnapshot, 1)
-	r.m.broker.LiveSnapshots(func(all []engine.LiveSnapshot) { taken <- all })
-	select {
-	case all := <-taken:
-		began := time.Now()
-		end := uint64(0)
-		for i := range all {
-			end += all[i].Next()
-		}
-		if end != r.keysEnd {
-			r.keys = nil // so that there are never two in memory
-			r.keysEnd, r.keysIndex = end, r.m.Node.Applied()
-			r.keys = engine.NewLiveRecords(all, r.m.Log.Pauser(slow.Rewrite))
-		}
-		r.keysListedAt = r.now.Add(keyListPauseFactor * time.Since(began))
-		return true
-	case <-r.m.lifetime.Done():
-	case <-time.After(snapshotTimeout):
+	all, ok := AwaitLoops(r.m.lifetime, snapshotTimeout, r.m.broker.LiveSnapshots)
+	if !ok {
+		return false
 	}
-	return false
+	defer engine.ReleaseAll(all)
+	began := time.Now()
+	end := uint64(0)
+	for i := range all {
+		end += all[i].Next()
+	}
+	if end != r.keysEnd {
+		r.keys = nil // so that there are never two in memory
+		r.keysEnd, r.keysIndex = end, r.m.Node.Applied()
+		r.keys = engine.NewLiveRecords(all, r.m.Log.Pauser(slow.Rewrite))
+	}
+	r.keysListedAt = r.now.Add(keyListPauseFactor * time.Since(began))
+	return true
 }
 
 // usable reports whether a list of the state at an index may be used.
