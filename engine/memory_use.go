@@ -42,8 +42,11 @@ const (
 	tierNoteBytes     = 32
 )
 
-// TopicBytes is for topics and their partitions, with the sparse indexes but without the log's own, and for their tier
-// rules and manifests.
+// partitionUseBytes is what a partition takes besides once it has messages: its rows in the log's index, and its copy
+// during a checkpoint. That counts from the start, because no produce is refused for it.
+const partitionUseBytes = 450
+
+// TopicBytes is for topics and their partitions, with their sparse indexes, tier rules and manifests.
 func (e *Engine) TopicBytes() int64 {
 	size := e.catalogue.memory.Load() + e.indexMemory.sum()
 	if l := e.tiers.manifests.Load(); l != nil {
@@ -77,7 +80,7 @@ func (p *Partition) countIndex() {
 }
 
 func (t *Topic) memoryBytes() int64 {
-	size := topicBytes + len(t.spec.Name) + len(t.partitions)*partitionBytes +
+	size := topicBytes + len(t.spec.Name) + len(t.partitions)*(partitionBytes+partitionUseBytes) +
 		len(t.spec.Configs) + len(t.owner) + len(t.own)*ownPolicyBytes
 	if t.tier != nil {
 		size += tierRuleBytes

@@ -25,6 +25,7 @@ func TestEstimatesAreNearTheHeap(t *testing.T) {
 		return
 	}
 	long := strings.Repeat("x", 500)
+	ofTopics := func(e *Engine) int64 { return e.TopicBytes() - int64(e.catalogue.partitions)*partitionUseBytes }
 	scattered := func(name string) string { return fmt.Sprintf("%x", md5.Sum([]byte(name))) }
 	stream := func(w *world, path string) {
 		shard, b := w.streamShard()
@@ -41,11 +42,11 @@ func TestEstimatesAreNearTheHeap(t *testing.T) {
 		estimate func(*Engine) int64
 		add      func(w *world, name string, i int)
 	}{
-		{"topics", 3000, (*Engine).TopicBytes, func(w *world, name string, _ int) {
+		{"topics", 3000, ofTopics, func(w *world, name string, _ int) {
 			createTopic(TopicSpec{Name: name, Partitions: 1})(w)
 		}},
-		{"partitions", 50, (*Engine).TopicBytes, func(w *world, name string, _ int) { w.topic(name, 100) }},
-		{"indexes", 1500, (*Engine).TopicBytes, func(w *world, _ string, i int) {
+		{"partitions", 50, ofTopics, func(w *world, name string, _ int) { w.topic(name, 100) }},
+		{"indexes", 1500, ofTopics, func(w *world, _ string, i int) {
 			if i%100 == 0 {
 				w.topic(fmt.Sprint("t", i/100), 1)
 			}
@@ -90,7 +91,7 @@ func TestEstimatesAreNearTheHeap(t *testing.T) {
 		{"idempotency keys", 20_000, (*Engine).IdempotencyKeyBytes, func(w *world, name string, _ int) {
 			w.produce(partitionT(w.e), "v", name)
 		}},
-		{"configs", 500, (*Engine).TopicBytes, func(w *world, name string, _ int) {
+		{"configs", 500, ofTopics, func(w *world, name string, _ int) {
 			w.e.Shard(0).Catalogue().SetConfigs(w.open[0], w.topic(name, 1).id, Configs("a="+long+"\n"))
 		}},
 		{"metadata", 2000, (*Engine).GroupBytes, func(w *world, name string, _ int) {

@@ -2,13 +2,17 @@ package e2e
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"crypto/md5"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net"
 	"os"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -272,12 +276,55 @@ func TestSmallMemoryOpensLargeSegments(t *testing.T) {
 
 var longName = strings.Repeat("k", 900)
 
-// hoards are the things that clients can pile up in memory. A %d in a request is its number.
-var hoards = []struct{ name, method, target, body, undo string }{
-	{"keys", "PUT", "/kv/ns/%d" + longName, "v", "/kv/ns/%d" + longName},
-	{"topics", "POST", "/broker/topics", `{"name":"t%d","partitions":64}`, "/broker/topics/t%d"},
-	{"streams", "PUT", "/v1/stream/%d" + longName, "", "/v1/stream/%d" + longName},
-	{"rocket topics", "POST", "/broker/topics/t%d/produce", strings.Repeat("v", 60_000), "/broker/topics/t%d"},
+// hoards are the things that clients can pile up in memory. In a request, %d is its number, %09d the same with zeros in
+// front, and %x 32 characters that look random.
+var hoards = []hoard{
+	{name: "short keys", method: "PUT", target: "/kv/ns/user-%d", body: value, manual: "`user-1`"},
+	{name: "random keys", method: "PUT", target: "/kv/ns/%x", body: value, manual: "32 random"},
+	{name: "sorted keys", method: "PUT", target: "/kv/ns/%09d%x", body: value},
+	{name: "long keys", method: "PUT", target: "/kv/ns/%x" + longName[32:], body: value, manual: "900 characters"},
+	{name: "long sorted keys", method: "PUT", target: "/kv/ns/%09d" + longName[9:], manual: "900 characters"},
+	{
+		name: "topics", method: "POST", target: "/broker/topics", body: `{"name":"t%d","partitions":64}`,
+		undo: "/broker/topics/t%d",
+	},
+	{name: "streams", method: "PUT", target: "/v1/stream/%x", body: "v"},
+	{name: "long streams", method: "PUT", target: "/v1/stream/%x" + longName},
+	{
+		name: "offsets", method: "POST", target: "/broker/commit", setUp: 1000, undo: "/broker/topics/t%d",
+		body: `{"topic":"t%m","group":"%x","partition":0,"offset":0}`,
+	},
+	{
+		name: "rocket topics", method: "POST", target: "/broker/topics/t%d/produce", body: strings.Repeat("v", 60_000),
+		undo: "/broker/topics/t%d", args: []string{"--rocket"},
+	},
+}
+
+type hoard struct {
+	name, method, target, body string
+
+	undo   string // what to delete, if not the target
+	manual string // begins its row in the manual's table of how many keys fit
+	args   []string
+	setUp  int // topics, of which %m is one's number
+}
+
+var value = strings.Repeat("v", 100)
+
+func numbered(s string, i int) string {
+	if !strings.Contains(s, "%") {
+		return s
+	}
+	number := strconv.Itoa(i)
+	for _, r := range [][2]string{
+		{"%d", number},
+		{"%09d", fmt.Sprintf("%09d", i)},
+		{"%m", strconv.Itoa(i % 1000)},
+		{"%x", fmt.Sprintf("%x", md5.Sum([]byte(number)))},
+	} {
+		s = strings.Replace(s, r[0], r[1], 1)
+	}
+	return s
 }
 
 // pipelined sends the requests from first to before end, and returns the first response that is no success.
@@ -285,8 +332,7 @@ func pipelined(t *testing.T, c *testkit.Client, method, target, body string, fir
 	t.Helper()
 	var raw []byte
 	for i := first; i < end; i++ {
-		numbered := func(s string) string { return strings.Replace(s, "%d", strconv.Itoa(i), 1) }
-		raw = c.AppendRequest(raw, method, numbered(target), []byte(numbered(body)))
+		raw = c.AppendRequest(raw, method, numbered(target, i), []byte(numbered(body, i)))
 	}
 	testkit.Must(t, c.Send(raw))
 	var refused *testkit.Response
@@ -301,42 +347,148 @@ func pipelined(t *testing.T, c *testkit.Client, method, target, body string, fir
 	return refused
 }
 
-func TestSmallMemoryRefusesWhatDoesNotFit(t *testing.T) {
-	testkit.LongOnly(t)
-	const step = 100
-	for _, h := range hoards {
-		t.Run(h.name, func(t *testing.T) {
-			o := proc.Options{Args: []string{"--partitions=64"}}
-			if h.name == "rocket topics" {
-				o.Args = []string{"--rocket"}
-			}
-			s := proc.Run(t, inGroup(t, o, 128*mib))
-			c, n := s.Connect(t), 0
-			var refused *testkit.Response
-			for ; refused == nil; n += step {
-				refused = pipelined(t, c, h.method, h.target, h.body, n, n+step)
-			}
-			t.Logf("%d fit", n)
-			if refused.Status != 507 || refused.ErrorCode() != "memory_full" {
+const hoardStep = 200 // requests at once
+
+// fill returns about how many of the hoard's things there are at the first refusal.
+func (h hoard) fill(t *testing.T, s *proc.Server) (n int) {
+	c := s.Connect(t)
+	defer c.Close()
+	c.MustDo(t, "POST", "/broker/topics", `{"name":"passing","partitions":1,"max_bytes":1,"mode":"sealed"}`)
+	const topic = `{"name":"t%d","partitions":1}`
+	if refused := pipelined(t, c, "POST", "/broker/topics", topic, 0, h.setUp); refused != nil {
+		t.Fatal(refused)
+	}
+	for ; ; n += hoardStep {
+		switch refused := pipelined(t, c, h.method, h.target, h.body, n, n+hoardStep); {
+		case refused == nil:
+		case refused.Status == 507 && refused.ErrorCode() == "memory_full":
+			return n
+		default:
+			t.Fatal(refused)
+		}
+	}
+}
+
+// keysInManual is how many keys the manual promises, in a column of its table.
+func (h hoard) keysInManual(t *testing.T, column int) int {
+	manual, err := os.ReadFile("../../docs/reference/memory.md")
+	testkit.Must(t, err)
+	row := regexp.MustCompile(`(?m)^\| ` + h.manual + `.* \| ([\d,]+) \| ([\d,]+) \|$`).FindSubmatch(manual)
+	if row == nil {
+		t.Fatal("the manual has no such row")
+	}
+	n, err := strconv.Atoi(strings.ReplaceAll(string(row[1+column]), ",", ""))
+	testkit.Must(t, err)
+	return n
+}
+
+// passCheckpoints writes until two more checkpoints are complete. If the things are keys, it reads and changes all n in
+// turn.
+func (h hoard) passCheckpoints(t *testing.T, s *proc.Server, n int) {
+	c := s.Connect(t)
+	defer c.Close()
+	newest := func() string {
+		names, err := filepath.Glob(filepath.Join(s.Dir, "*.ckp"))
+		testkit.Must(t, err)
+		return slices.Max(append(names, ""))
+	}
+	left, last := 2, newest()
+	for i := 0; left > 0; i = (i + 1) % max(n/hoardStep, 1) {
+		from, to := i*hoardStep, (i+1)*hoardStep
+		if strings.HasSuffix(h.name, "keys") {
+			unread := pipelined(t, c, "GET", h.target, "", from, to)
+			if refused := cmp.Or(unread, pipelined(t, c, h.method, h.target, h.body, from, to)); refused != nil {
 				t.Fatal(refused)
 			}
-			mustHaveSurvived(t, s, 128*mib)
-			c.Close()
-			testkit.Must(t, s.Stop()) // which makes a checkpoint
-			s = s.Again(t)
-			c = s.Connect(t)
-			for i := 0; i < n-step; i += step {
-				if refused := pipelined(t, c, "DELETE", h.undo, "", i, i+step); refused != nil {
+		}
+		c.MustProduce(t, "passing", 0, make([]byte, 128<<10))
+		if now := newest(); now != last {
+			left, last = left-1, now
+		}
+	}
+}
+
+// outlast fills a server, and takes it through checkpoints, a crash and a stop.
+func (h hoard) outlast(t *testing.T, limit, column int) (s *proc.Server, n int) {
+	s = proc.Run(t, inGroup(t, proc.Options{Args: append([]string{"--partitions=64"}, h.args...)}, limit))
+	n = h.fill(t, s)
+	t.Logf("%d fit", n)
+	if h.manual != "" {
+		if want := h.keysInManual(t, column); n < want*9/10 || n > want*11/10 {
+			t.Errorf("the manual says %d", want)
+		}
+	}
+	h.passCheckpoints(t, s, n)
+	for _, end := range []func(*proc.Server) error{(*proc.Server).Kill, (*proc.Server).Stop} {
+		mustHaveSurvived(t, s, limit)
+		testkit.Must(t, end(s))
+		s = s.Again(t)
+	}
+	return s, n
+}
+
+func TestSmallMemoryRefusesWhatDoesNotFit(t *testing.T) {
+	testkit.LongOnly(t)
+	for _, h := range hoards {
+		t.Run(h.name, func(t *testing.T) {
+			s, n := h.outlast(t, 128*mib, 0)
+			c := s.Connect(t)
+			for i := 0; i < cmp.Or(h.setUp, n)/2; i += hoardStep {
+				if refused := pipelined(t, c, "DELETE", cmp.Or(h.undo, h.target), "", i, i+hoardStep); refused != nil {
 					t.Fatal(refused)
 				}
 			}
 			testkit.Eventually(t, "there is room again", func() bool {
+				const topicThatIsLeft = 999
+				next := (n/1000+1)*1000 + topicThatIsLeft
 				return gaugeOf(t, s.Addr, "ayder_memory_full") == 0 &&
-					pipelined(t, c, h.method, h.target, h.body, n, n+1) == nil
+					pipelined(t, c, h.method, h.target, h.body, next, next+1) == nil
 			})
 			mustHaveSurvived(t, s, 128*mib)
 		})
 	}
+}
+
+func TestAGigabyteHoldsTheKeysThatTheManualSays(t *testing.T) {
+	testkit.LongOnly(t)
+	h := hoards[slices.IndexFunc(hoards, func(h hoard) bool { return h.name == "random keys" })]
+	s, _ := h.outlast(t, 1024*mib, 1)
+	mustHaveSurvived(t, s, 1024*mib)
+}
+
+// Produces are never refused for memory, so the first message of each partition must have been allowed for.
+func TestSmallMemoryWritesToAllItsPartitions(t *testing.T) {
+	testkit.LongOnly(t)
+	for _, partitions := range []int{1, 32} {
+		t.Run(fmt.Sprint(partitions), func(t *testing.T) {
+			s := proc.Run(t, inGroup(t, proc.Options{}, 128*mib))
+			h := hoard{method: "POST", target: "/broker/topics"}
+			h.body = fmt.Sprintf(`{"name":"topic-%%d","partitions":%d}`, partitions)
+			n := h.fill(t, s)
+			t.Logf("%d fit", n)
+			sized{t: t, s: s}.messages(n, partitions)
+			h.passCheckpoints(t, s, n)
+			mustHaveSurvived(t, s, 128*mib)
+			testkit.Must(t, s.Kill())
+			mustHaveSurvived(t, s.Again(t), 128*mib)
+		})
+	}
+}
+
+// Idempotency keys and jobs stop at limits of their own, and leave the rest.
+func TestSmallMemoryHoldsSeveralKinds(t *testing.T) {
+	testkit.LongOnly(t)
+	s := proc.Run(t, inGroup(t, proc.Options{}, 128*mib))
+	z := sized{t, s, s.Connect(t)}
+	z.each(300_000, "POST", "/broker/topics/t/produce?idempotency_key=%d", "v")
+	z.jobs(200_000)
+	h := hoard{name: "keys", method: "PUT", target: "/kv/ns/%x"}
+	n := h.fill(t, s)
+	t.Logf("%d fit", n)
+	h.passCheckpoints(t, s, n)
+	mustHaveSurvived(t, s, 128*mib)
+	testkit.Must(t, s.Kill())
+	mustHaveSurvived(t, s.Again(t), 128*mib)
 }
 
 func TestSmallMemoryLimitsDelayedJobs(t *testing.T) {

@@ -96,6 +96,19 @@ func (z sized) topics(n, partitions int) {
 	z.each(n, "POST", "/broker/topics", fmt.Sprintf(`{"name":"topic-%%d","partitions":%d}`, partitions))
 }
 
+// messages writes one to each partition of n topics.
+func (z sized) messages(n, partitions int) {
+	if n < partitions {
+		for i := range n {
+			z.each(partitions, "POST", fmt.Sprintf("/broker/topics/topic-%d/produce?partition=%%d", i), "v")
+		}
+		return
+	}
+	for i := range partitions {
+		z.each(n, "POST", fmt.Sprintf("/broker/topics/topic-%%d/produce?partition=%d", i), "v")
+	}
+}
+
 // jobs has a queue group look at n delayed messages.
 func (z sized) jobs(n int) {
 	const produce = "/broker/topics/t/produce-ndjson?partition=0"
@@ -159,8 +172,14 @@ func TestSizingTable(t *testing.T) {
 		n    int
 		make func(z sized, n int)
 	}{
-		{"Topic", 20_000, func(z sized, n int) { z.topics(n, 1) }},
-		{"Further partition", 200_000, func(z sized, n int) { z.topics(n/1000, 1000) }},
+		{"Topic", 20_000, func(z sized, n int) {
+			z.topics(n, 1)
+			z.messages(n, 1)
+		}},
+		{"Further partition", 50_000, func(z sized, n int) {
+			z.topics(n/1000, 1000)
+			z.messages(n/1000, 1000)
+		}},
 		{"Partition's part of a segment", 40_000, func(z sized, n int) { z.segments(n/1000, 1000) }},
 		{"Key", 200_000, func(z sized, n int) { z.each(n, "PUT", "/kv/ns/key-%d", "v") }},
 		{"Idempotency key", 200_000, func(z sized, n int) {
