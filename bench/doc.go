@@ -5,7 +5,7 @@
 //	peers/         how each compared server and cluster is started, as real processes
 //	peers/kafka/   names the jars of the Kafka broker for Maven
 //	floor/         a C program that does the least that a durable server can
-//	scale/         lists and starts with many topics, groups and keys; slow uploads
+//	scale/         lists and starts with many topics, groups and keys; slow uploads; ten million values
 //	calls/         ten million calls of the Go library, to a server with little memory
 //	pages/         a message for one user, while ten thousand have an event stream open
 //	patterns/      a group and a stream that read ten thousand topics by a pattern

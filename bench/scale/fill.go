@@ -14,7 +14,7 @@ const (
 	fillDepth    = 32 // requests that each sends at once
 )
 
-// request is the i-th POST of a series.
+// request is the i-th of a series.
 type request func(i int) (target, body string)
 
 // name scatters the numbers, because names that are created in order would be too easy to sort.
@@ -43,18 +43,20 @@ func commit(group string) request {
 	}
 }
 
-// fill sends the first n requests of a series.
-func (t *trial) fill(n int, r request) error {
+// fill posts the first n requests of a series.
+func (t *trial) fill(n int, r request) error { return t.fillWith("POST", n, r) }
+
+func (t *trial) fillWith(method string, n int, r request) error {
 	var wg sync.WaitGroup
 	errs := make([]error, fillers)
 	for i := range fillers {
-		wg.Go(func() { errs[i] = t.send(n*i/fillers, n*(i+1)/fillers, r) })
+		wg.Go(func() { errs[i] = t.send(method, n*i/fillers, n*(i+1)/fillers, r) })
 	}
 	wg.Wait()
 	return cmp.Or(errs...)
 }
 
-func (t *trial) send(from, to int, r request) error {
+func (t *trial) send(method string, from, to int, r request) error {
 	c, err := testkit.Dial(t.server.Addr)
 	if err != nil {
 		return err
@@ -65,13 +67,13 @@ func (t *trial) send(from, to int, r request) error {
 		n := min(fillDepth, to-from)
 		for i := range n {
 			target, body := r(from + i)
-			raw = c.AppendRequest(raw, "POST", target, []byte(body))
+			raw = c.AppendRequest(raw, method, target, []byte(body))
 		}
 		if err := c.Send(raw); err != nil {
 			return err
 		}
 		for range n {
-			if err := testkit.Succeeded(c.Receive("POST")); err != nil {
+			if err := testkit.Succeeded(c.Receive(method)); err != nil {
 				return err
 			}
 		}

@@ -1,5 +1,6 @@
 // Command scale measures what many topics, groups and idempotency keys cost: how long a producer waits while somebody
-// else lists them, and how much processor time a start takes. It also measures the memory that slow uploads hold.
+// else lists them, and how much processor time a start takes. It also measures the memory that slow uploads hold,
+// and what the key-value store costs in memory, at a start and beside a checkpoint.
 //
 //	go run ./bench/scale OLD NEW
 //
@@ -27,7 +28,9 @@ import (
 )
 
 func main() {
-	topics := flag.Int("topics", 100_000, "topics and groups at the full size; there are ten times as many keys")
+	topics := flag.Int("topics", 100_000, "topics and groups at the full size; there are ten times as many\n"+
+		"idempotency keys, and a hundred times as many values")
+	only := flag.String("only", "", "the one `part` to measure: topics, keys, uploads or values")
 	args := flag.String("args", "--loops 1", "flags for the servers")
 	rounds := flag.Int("rounds", 5, "of each call")
 	file := flag.String("json", "", "`file` for the last binary's figures")
@@ -38,7 +41,7 @@ func main() {
 		os.Exit(2)
 	}
 	measure := func(size string, topics int) error {
-		t := trial{topics: topics, rounds: *rounds, size: size, facts: facts}
+		t := trial{topics: topics, rounds: *rounds, size: size, facts: facts, only: *only}
 		return compare(os.Stdout, flag.Args(), strings.Fields(*args), t)
 	}
 	err := errors.Join(measure("tenth", *topics/10), measure("full", *topics))
@@ -48,15 +51,29 @@ func main() {
 	}
 }
 
+var parts = []struct {
+	name    string
+	measure func(*trial) error
+}{
+	{"topics", (*trial).manyTopics},
+	{"keys", (*trial).manyKeys},
+	{"uploads", (*trial).slowUploads},
+	{"values", (*trial).manyValues},
+}
+
 // compare prints one table, with a column for each binary.
 func compare(out io.Writer, binaries, args []string, t trial) error {
 	t.table = &table{cells: map[string]string{}}
 	t.note("topics", float64(t.topics))
 	t.note("keys", float64(t.topics*keysPerTopic))
 	for _, bin := range binaries {
-		t.add(fmt.Sprintf("%d topics and groups, %d keys; ms", t.topics, t.topics*keysPerTopic), filepath.Base(bin))
-		for _, measure := range []func(*trial) error{(*trial).manyTopics, (*trial).manyKeys, (*trial).slowUploads} {
-			if err := runTrial(proc.Options{Bin: bin, Args: args}, &t, measure); err != nil {
+		t.add(fmt.Sprintf("%d topics and groups, %d keys, %d values; ms",
+			t.topics, t.topics*keysPerTopic, t.topics*valuesPerTopic), filepath.Base(bin))
+		for _, part := range parts {
+			if t.only != "" && t.only != part.name {
+				continue
+			}
+			if err := runTrial(proc.Options{Bin: bin, Args: args}, &t, part.measure); err != nil {
 				return fmt.Errorf("%s: %w", bin, err)
 			}
 		}

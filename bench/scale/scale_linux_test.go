@@ -19,7 +19,7 @@ func TestEveryRowIsMeasured(t *testing.T) {
 	if err := compare(&out, []string{proc.Binary(t)}, nil, run); err != nil {
 		t.Fatal(err)
 	}
-	if text := out.String(); strings.Count(text, "cpu ") != 12 || strings.Count(text, "wait ") != 7 {
+	if text := out.String(); strings.Count(text, "cpu ") != 16 || strings.Count(text, "wait ") != 8 {
 		t.Fatal(text)
 	}
 	if result.Median(run.facts["full GET /metrics"]) <= 0 {

@@ -31,6 +31,7 @@ type trial struct {
 	topics int
 	rounds int    // of each call
 	size   string // "tenth" or "full"; it starts the names of the facts
+	only   string // the name of a part, or none for all
 	facts  result.Facts
 }
 
