@@ -80,7 +80,7 @@ func (o *Offline) open() error {
 	if err != nil {
 		return err
 	}
-	if err := known.CommittedUpTo(o.log.ReliesOn()); err != nil {
+	if err := known.CommittedUpTo(o.log, o.log.ReliesOn()); err != nil {
 		return errors.Join(err, o.log.Close())
 	}
 	o.lock, o.state = o.log, e

@@ -35,7 +35,7 @@ func TestANodeThatIsAddedAgainRefillsNobodyUntilItHasFiles(t *testing.T) {
 			t.Error("its old log is a source")
 		}
 		back.opts = func(o *Options) { // as a server does after an install
-			testkit.Must(t, o.Recovery.CommittedUpTo(o.Log.LastIndex()))
+			testkit.Must(t, o.Recovery.CommittedUpTo(o.Log, o.Log.LastIndex()))
 		}
 		back.install()
 		restarts := back.restarts.Load()

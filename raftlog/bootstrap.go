@@ -58,7 +58,7 @@ func (b *bootstrapper) bootstrap(fresh bool) error {
 	}
 	// The log that a cluster is founded on counts as committed. Where its first entries are gone, the others need its
 	// files before they can commit anything.
-	if err := o.Recovery.CommittedUpTo(index); err != nil {
+	if err := o.Recovery.CommittedUpTo(o.Log, index); err != nil {
 		return err
 	}
 	term = max(term, 1)

@@ -192,7 +192,7 @@ func (m *member) start(bootstrap bool) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testkit.Must(t, rec.Check(log))
+	testkit.Must(t, errors.Join(rec.CommittedUpTo(log, 0), rec.Check(log)))
 	m.log = log
 	m.loop = make(chan func(), 1024)
 	m.done = make(chan struct{})

@@ -6,7 +6,7 @@
 //	membership.go who belongs to the cluster; peers*.go: addresses, priorities and versions
 //	identity.go   refusing a node of another cluster, or one whose directory was wiped
 //	proposer.go   a loop's way in: batches become entries; coalesce.go: several in one
-//	store.go      raft.LogStore over the log; stable.go: term, vote and configuration
+//	store*.go     raft.LogStore over the log; stable.go: term, vote and configuration
 //	fsm.go        committed entries on their way to the engine
 //	install*.go   snapshots: catching up with the leader's files
 //	heal.go       a node that damage keeps from starting; refill.go: damage in one that runs

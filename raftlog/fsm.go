@@ -22,6 +22,8 @@ type fsm struct {
 	results []any // all nil
 	frames  []Committed
 	own     []*record.Batch
+
+	failed bool // an entry could not be read, so no later one may be applied
 }
 
 // Committed is one committed frame on its way to the engine. Its payload stays valid.
@@ -39,7 +41,9 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		if n == 0 {
 			return f.results // the node is stopping
 		}
-		f.deliver(rest[:n])
+		if n = f.deliver(rest[:n]); n == 0 {
+			return f.results
+		}
 		rest = rest[n:]
 	}
 	return f.results
@@ -57,22 +61,28 @@ func (f *fsm) ready(logs []*raft.Log) int {
 	return n
 }
 
-func (f *fsm) deliver(logs []*raft.Log) {
+// deliver applies the first entries, up to applyBytesMax, and returns how many; 0 if the node cannot go on.
+func (f *fsm) deliver(logs []*raft.Log) (count int) {
 	n := f.node
 	frames, own := f.frames[:0], f.own[:0]
-	for _, l := range logs {
-		switch l.Type {
+	for bytes := 0; count < len(logs) && bytes < applyBytesMax && !f.failed; count++ {
+		switch l := logs[count]; l.Type {
 		case raft.LogCommand:
 			before := len(own)
 			own = n.proposals.commit(l.Index, own)
-			frames = append(frames, committed(l, own[before:]))
+			c := f.committed(l, own[before:])
+			frames = append(frames, c)
+			bytes += len(c.Frame.Payload)
 		case raft.LogConfiguration:
 			if err := n.stable.saveConfiguration(l.Index, raft.DecodeConfiguration(l.Data)); err != nil {
 				n.fatal(err)
 			}
 		}
 	}
-	last := logs[len(logs)-1].Index
+	if f.failed {
+		return 0
+	}
+	last := logs[count-1].Index
 	n.o.Recovery.known.Store(last) // first, because the log notes this index as the one that the state relies on
 	if len(frames) > 0 {
 		n.o.Apply(frames)
@@ -82,18 +92,19 @@ func (f *fsm) deliver(logs []*raft.Log) {
 	f.frames, f.own = frames, own
 	n.applied.Store(last)
 	n.transport.NoteCommitted()
+	return count
 }
 
-func committed(l *raft.Log, own []*record.Batch) Committed {
+func (f *fsm) committed(l *raft.Log, own []*record.Batch) Committed {
 	if len(own) > 0 {
 		return Committed{own[0].Frame(), own}
 	}
-	h, err := record.ReadHeader(l.Data)
+	frame, err := f.node.store.frame(*l)
 	if err != nil {
-		panic(fmt.Sprintf("bug: committed entry %d is not a frame: %v", l.Index, err))
+		f.failed = true
+		f.node.fatal(fmt.Errorf("raftlog: apply entry %d: %w", l.Index, err))
 	}
-	h.Index, h.Term = l.Index, l.Term
-	return Committed{Frame: record.Frame{Header: h, Payload: l.Data[record.FrameHeaderBytes:]}}
+	return Committed{Frame: frame}
 }
 
 // appliedOf is how much of what is committed up to index was given to Apply: index itself if all that is missing are

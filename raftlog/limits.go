@@ -11,8 +11,12 @@ import (
 const (
 	backlogEntriesMax     = 4096      // entries placed and not yet on this disk
 	backlogAdmitMax       = 256       // at which no more are proposed here
+	backlogBytesMax       = 256 << 20 // likewise
 	cacheEntries          = 8192      // newest entries kept in memory as raft uses them
 	cacheBytes            = 32 << 20  // and their bytes
+	termRunsMax           = 64        // stretches of commands whose term is remembered
+	applyBytesMax         = 1 << 20   // of frames, at which a call of Apply takes no further one
+	heldBytesMax          = 8 << 20   // of frames that a start keeps until they are known to be committed
 	loadedBytesKept       = 512 << 10 // memory of a batch that held another node's frame
 	coalescedBytesMax     = 256 << 10 // of an entry with the batches of several loops
 	loadedBytesMax        = 64 << 10  // a larger frame is sealed where it was received

@@ -73,9 +73,10 @@ func withRunningTimeout(d time.Duration) (context.Context, context.CancelFunc) {
 }
 
 // hasCapacity reports whether a batch may be proposed: there is a place for it in the log, and the disk is not so far
-// behind that StoreLogs would have to wait, which keeps raft from hearing anything, a transfer of leadership included.
+// behind that the memory would fill, or StoreLogs have to wait. That keeps raft from hearing anything, a transfer of
+// leadership included.
 func (n *Node) hasCapacity() bool {
-	return n.o.Log.CanAppend() && n.o.Log.LastIndex()-n.o.Log.Durable() < backlogAdmitMax
+	return n.o.Log.CanAppend() && n.store.backlog.admits(n.o.Log.Durable(), n.o.Log.LastIndex())
 }
 
 // diskWatch detects a disk that hangs without failing. Nothing else would, because the leader does not wait for its own

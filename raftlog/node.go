@@ -152,8 +152,9 @@ func (n *Node) prepare() error {
 		log: o.Log, thread: n.thread, proposals: n.proposals,
 		cache:  newEntryCache(cacheEntries, o.Memory.Share(cacheBytes)),
 		serial: o.SerialSync, fatal: n.fatal, prepare: n.beforeStoring, mayTruncate: n.mayTruncate,
-		beyondRepair: n.refilling.stuck.Load,
+		beyondRepair: n.refilling.stuck.Load, onlySent: n.onlySent,
 	}
+	n.store.backlog.bytesMax = int64(o.Memory.Share(backlogBytesMax))
 	n.makeParts()
 	if index := n.stable.get().Contradicted; index != 0 {
 		return contradictionError(index)
@@ -232,6 +233,7 @@ func (n *Node) startRaft() error {
 	o, w := &n.o, n.newWiring()
 	n.transport = transport.New(w.transport)
 	n.applied.Store(o.Recovery.Applied())
+	o.Recovery.held = nil                            // raft delivers them
 	if _, err := (snapshots{n}).List(); err != nil { // raft would not pass on the cause
 		return err
 	}
@@ -274,7 +276,12 @@ func (n *Node) contiguousEntry(index uint64, l *raft.Log) error {
 	if index < n.o.Log.FirstIndex() || (n.refilling.stuck.Load() && index < n.o.Log.DamagedUpTo()) {
 		return raft.ErrLogNotFound
 	}
-	return n.store.GetLog(index, l)
+	return n.store.describe(index, l)
+}
+
+// onlySent implements store.onlySent. Only a follower compares entries, and raft applies none twice.
+func (n *Node) onlySent(index uint64) bool {
+	return index <= n.Applied() && n.running() && n.raft.State() == raft.Leader
 }
 
 // onLeaderContact is called when the node that leads is heard of.

@@ -3,6 +3,7 @@ package raftlog
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -17,12 +18,17 @@ import (
 // already rely on (aof.Log.ReliesOn) must be passed on with CommittedUpTo.
 //
 // Frames written by a single node record its durable prefix in the same field, so its directory is read the same way.
+//
+// The frames in doubt are not always few: a node that catches up may write far ahead of what it applies. Once they
+// exceed heldBytesMax, no more are held, and CommittedUpTo reads the rest from the log.
 type Recovery struct {
 	apply      func(record.Frame) error
 	held       []record.Frame // not known to be committed; their payloads are copies
-	last       uint64         // index of the last frame passed on, or where the state began
-	known      atomic.Uint64  // Committed
-	damageSeen chan struct{}  // somebody met damage (refill.go)
+	heldBytes  int
+	overflowed bool          // the frames after those in held were not kept
+	last       uint64        // index of the last frame passed on, or where the state began
+	known      atomic.Uint64 // Committed
+	damageSeen chan struct{} // somebody met damage (refill.go)
 	committed  uint64
 	end        logEnd // of the state at the start; set by Check
 	configs    []foundConfiguration
@@ -44,15 +50,30 @@ func NewRecovery(after uint64, apply func(record.Frame) error) *Recovery {
 // Frame is for aof.Open.
 func (r *Recovery) Frame(f record.Frame) error {
 	r.committed = max(r.committed, min(f.Staged, f.Index-1))
-	f.Payload = bytes.Clone(f.Payload)
-	r.held = append(r.held, f)
-	return r.passCommitted()
+	if err := r.passCommitted(); err != nil {
+		return err
+	}
+	if r.overflowed = r.overflowed || r.heldBytes > heldBytesMax; !r.overflowed {
+		f.Payload = bytes.Clone(f.Payload)
+		r.held = append(r.held, f)
+		r.heldBytes += len(f.Payload)
+	}
+	return nil
 }
 
-// CommittedUpTo tells of frames that are known to be committed, although no later frame says so.
-func (r *Recovery) CommittedUpTo(index uint64) error {
+// CommittedUpTo tells of frames that are known to be committed, although no later frame says so. It must be called
+// once the log is open, even if there are none.
+func (r *Recovery) CommittedUpTo(log *aof.Log, index uint64) error {
 	r.committed = max(r.committed, index)
-	return r.passCommitted()
+	err := r.passCommitted()
+	var f record.Frame
+	for err == nil && r.overflowed && r.last < min(r.committed, log.LastIndex()) {
+		if f.Header, f.Payload, err = log.Entry(r.last+1, f.Payload); err != nil {
+			return fmt.Errorf("raftlog: replay entry %d: %w", r.last+1, err)
+		}
+		err = r.pass(&f)
+	}
+	return err
 }
 
 // passCommitted passes on the held frames that are known to be committed.
@@ -62,8 +83,9 @@ func (r *Recovery) passCommitted() error {
 		if err := r.pass(&r.held[n]); err != nil {
 			return err
 		}
+		r.heldBytes -= len(r.held[n].Payload)
 	}
-	r.held = append(r.held[:0], r.held[n:]...)
+	r.held = slices.Delete(r.held, 0, n)
 	return nil
 }
 

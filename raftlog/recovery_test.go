@@ -6,7 +6,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"ayder/aof"
+	"ayder/aof/aoftest"
 	"ayder/internal/record"
+	"ayder/test/testkit"
 )
 
 // Only what a later frame calls committed is passed on; configurations on the way are noted.
@@ -43,5 +46,49 @@ func TestRecoveryCopiesWhatItHolds(t *testing.T) {
 	_ = r.Frame(record.Frame{Header: record.Header{Index: 2, Staged: 1, Kind: record.KindBatch}, Payload: buf})
 	if !slices.Equal(got, []string{"first"}) {
 		t.Fatal(got)
+	}
+}
+
+// A follower that catches up writes its frames long before it knows that they are committed.
+func TestRecoveryHoldsLittleOfALongTail(t *testing.T) {
+	const frames, frameBytes, committed = 24, heldBytesMax / 16, 22
+	o := aof.Options{
+		Dir: "/log", FS: aoftest.NewMemFS(1), SegmentBytes: 8 * frameBytes, FrameBytesMax: 2 * frameBytes, Unpaced: true,
+	}
+	var known uint64
+	o.Committed = func() uint64 { return known }
+	log, err := aof.Open(o, nil)
+	testkit.Must(t, err)
+	thread := log.NewThread(aof.ThreadOptions{OpenMax: 1})
+	var want []uint64
+	for index := uint64(1); index <= frames; index++ {
+		if index == frames {
+			known = committed
+		}
+		b := record.NewBatch()
+		b.AppendRecord(payload, index, &record.Record{Value: make([]byte, frameBytes)})
+		testkit.Must(t, thread.Append([]*record.Batch{b}))
+		want = append(want, index)
+	}
+	thread.Close()
+	testkit.Must(t, log.Close())
+
+	var got []uint64
+	r := NewRecovery(0, func(f record.Frame) error { got = append(got, f.Index); return f.Validate() })
+	log, err = aof.Open(o, func(f record.Frame) error {
+		if held := len(r.held) * frameBytes; held > heldBytesMax+frameBytes {
+			t.Errorf("%d bytes are held", held)
+		}
+		return r.Frame(f)
+	})
+	testkit.Must(t, err)
+	defer log.Close()
+	testkit.Must(t, r.CommittedUpTo(log, 0))
+	if !slices.Equal(got, want[:committed]) {
+		t.Errorf("applied %v, but %d are committed", got, committed)
+	}
+	testkit.Must(t, r.CommittedUpTo(log, frames+1))
+	if !slices.Equal(got, want) {
+		t.Errorf("applied %v of %d", got, frames)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -35,6 +36,13 @@ type store struct {
 	prepare      func(last uint64) error  // called before entries up to an index are stored
 	mayTruncate  func(first uint64) error // refuses a truncation from an index on
 	beyondRepair func() bool              // no copy was found of what is damaged
+	// onlySent reports that raft can want an entry only to give it to the transport, which then finds out the rest.
+	onlySent func(index uint64) bool
+
+	backlog backlog
+	terms   commandTerms
+	// unreadable is an entry that the transport could not read. GetLog tries for itself, so that raft learns why.
+	unreadable atomic.Uint64
 
 	stopped bool            // a call has failed, perhaps halfway: raft does not know where the log ends
 	batches []*record.Batch // of the call that is going on
@@ -88,6 +96,7 @@ func (s *store) place(ls []*raft.Log) error {
 	s.batches = s.batches[:0]
 	for i, l := range ls {
 		s.batches = append(s.batches, s.batch(i, l))
+		s.backlog.add(l.Index, s.batches[i].Size())
 	}
 	switch err := s.append(ls[0], s.batches); {
 	case errors.Is(err, aof.ErrClosed): // the node is being stopped
@@ -150,7 +159,7 @@ func (s *store) batch(i int, l *raft.Log) *record.Batch {
 	return b
 }
 
-// stored makes l what other nodes and GetLog are to see.
+// stored makes l what other nodes and the state machine are to see.
 func (s *store) stored(l *raft.Log, b *record.Batch) {
 	if b.Index != l.Index {
 		panic(fmt.Sprintf("bug: raft's index %d was stored as %d", l.Index, b.Index))
@@ -163,46 +172,9 @@ func (s *store) stored(l *raft.Log, b *record.Batch) {
 		}
 	}
 	s.cache.put(l)
-}
-
-// GetLog implements raft.LogStore. Recent entries come from memory without copying.
-func (s *store) GetLog(index uint64, l *raft.Log) error {
-	if index == 1 && s.log.FirstIndex() > 1 {
-		// an empty node is offered files at once: entries up to the gap would only take their space
-		return raft.ErrLogNotFound
+	if l.Type == raft.LogCommand {
+		s.terms.add(l.Index, l.Term, s.terms.cuts.Load())
 	}
-	if s.cache.get(index, l) {
-		return nil
-	}
-	h, payload, err := s.log.Entry(index, nil)
-	if err != nil {
-		// A follower that needs an entry which nobody can read is offered files, damage and all, so that it can vote.
-		if isNotFound(err) || (errors.Is(err, aof.ErrDamaged) && s.beyondRepair()) {
-			return raft.ErrLogNotFound
-		}
-		return fmt.Errorf("entry %d: %w", index, err)
-	}
-	return entryOf(&h, payload, l)
-}
-
-// entryOf is the entry that a frame holds. The payload must not change afterwards.
-func entryOf(h *record.Header, payload []byte, l *raft.Log) error {
-	*l = raft.Log{Index: h.Index, Term: h.Term}
-	switch h.Kind {
-	case record.KindBatch:
-		l.Type = raft.LogCommand
-		l.Data = make([]byte, record.FrameHeaderBytes+len(payload))
-		copy(l.Data[record.FrameHeaderBytes:], payload)
-		record.PutHeader(l.Data, h, 0)
-	case record.KindRaft:
-		if len(payload) == 0 {
-			return fmt.Errorf("entry %d: %w: raft's own frame is empty", h.Index, aof.ErrDamaged)
-		}
-		l.Type, l.Data = raft.LogType(payload[0]), payload[1:]
-	default:
-		return fmt.Errorf("entry %d: %w: frame kind %d", h.Index, aof.ErrDamaged, h.Kind)
-	}
-	return nil
 }
 
 // DeleteRange implements raft.LogStore: of a suffix, when a leader's log differs from ours. Of a prefix, when raft has
@@ -220,6 +192,7 @@ func (s *store) DeleteRange(first, last uint64) error {
 	}
 	s.cache.truncate(first)
 	s.proposals.truncate(first)
+	defer s.terms.truncate(first)
 	if err := s.log.Truncate(first - 1); err != nil {
 		s.fatal(fmt.Errorf("truncate to index %d: %w", first-1, err))
 		return err

@@ -39,6 +39,7 @@ func (n *Node) newWiring() *wiring {
 			n.withUnusedGroups(n.withLeaderTasks(n.withCleared(n.refilling.withExcerpts(n.outgoing.serveFile)))))),
 		Relayed: n.serveRelay,
 		Entry:   n.contiguousEntry, IsApplied: func(index uint64) bool { return n.Applied() >= index },
+		AppendData:      n.store.appendData,
 		HasEntry:        func(index, term uint64) bool { return o.Recovery.end == logEnd{index, term} },
 		OnInstallFailed: o.OfferFailed, NeedsFiles: n.needsFiles,
 		OnAck: o.Slow.Acked,

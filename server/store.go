@@ -142,7 +142,8 @@ func (st *store) finishOpening() error {
 		return err
 	}
 	if cl := st.cluster; cl != nil {
-		if err := errors.Join(cl.recovery.CommittedUpTo(st.log.ReliesOn()), cl.recovery.Check(st.log)); err != nil {
+		err := cl.recovery.CommittedUpTo(st.log, st.log.ReliesOn())
+		if err := errors.Join(err, cl.recovery.Check(st.log)); err != nil {
 			return err
 		}
 		if st.log.CheckpointAhead() {

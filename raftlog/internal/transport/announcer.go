@@ -42,6 +42,9 @@ type announcement struct{ term, previous, commit uint64 }
 // sendEntries sends a request with entries and, after a pause, announces their commit.
 func (a *announcer) sendEntries(call appendCall) error {
 	t, args := a.p.t, call.request
+	if err := a.p.encode(args); err != nil {
+		return err
+	}
 	commit, pause := t.commitToSend(args), quietPause
 	earlierCommitted, noReaders := commit == args.PrevLogEntry, a.noReaders.Load()
 	if noReaders {
@@ -83,6 +86,9 @@ func (a *announcer) announce(call appendCall, args *raft.AppendEntriesRequest) e
 		a.waitIfCaughtUp()
 		return nil
 	}
+	if err := a.p.encode(args); err != nil {
+		return err
+	}
 	return a.send(call, args, commit)
 }
 
@@ -91,7 +97,7 @@ func (a *announcer) send(call appendCall, args *raft.AppendEntriesRequest, commi
 		a.commitAt = call.start
 	}
 	a.lastSent, a.lastSentAt = announcement{args.Term, args.PrevLogEntry, commit}, call.start
-	return a.p.send(call, args, commit)
+	return a.p.send(call, commit)
 }
 
 // awaitCommit reports whether index was committed before a new entry came.

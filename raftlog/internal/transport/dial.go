@@ -151,9 +151,12 @@ func (t *Transport) disconnect(c *outbound) {
 	t.peerTable.disconnected(c.record, &c.gone)
 }
 
+// errUnsent means that a request could not be made. That is not the peer's fault.
+var errUnsent = errors.New("raftlog: cannot make the request")
+
 // exchange is one request and what becomes of its answer.
 type exchange struct {
-	request func(b []byte) []byte // makes the message
+	request func(b []byte) ([]byte, error) // makes the message, once there is a connection
 	answer  kind
 	decode  func(*codec.Reader) // nil: the answer says nothing more
 }
@@ -179,7 +182,14 @@ func (t *Transport) call(id raft.ServerID, addr raft.ServerAddress, timeout time
 			t.disconnect(c)
 			return err
 		}
-		err := c.exchange(x, timeout, deadline)
+		connected := time.Now()
+		message, err := x.request(c.out)
+		if err != nil {
+			t.putIdle(c)
+			return fmt.Errorf("%w: %w", errUnsent, err)
+		}
+		deadline = deadline.Add(time.Since(connected)) // this node's disk is not the peer's delay
+		err = c.exchange(message, x, timeout, deadline)
 		var remote remoteError
 		if err == nil || errors.As(err, &remote) {
 			t.putIdle(c)
@@ -195,15 +205,16 @@ func (t *Transport) call(id raft.ServerID, addr raft.ServerAddress, timeout time
 }
 
 // exchange ends at the deadline, or, if the request is large, when it has made no progress for a timeout.
-func (c *outbound) exchange(x exchange, timeout time.Duration, deadline time.Time) error {
-	c.out = x.request(c.out)
-	large, err := len(c.out) > sendStepBytes, error(nil)
+func (c *outbound) exchange(message []byte, x exchange, timeout time.Duration, deadline time.Time) error {
+	large, err := len(message) > sendStepBytes, error(nil)
 	if large {
-		err = c.wire.sendInSteps(c.out, timeout)
+		err = c.wire.sendInSteps(message, timeout)
 	} else {
-		err = c.wire.send(c.out, deadline)
+		err = c.wire.send(message, deadline)
 	}
-	c.out = reusable(c.out)
+	if cap(message) <= sendStepBytes { // idle connections are many, so they keep no large buffer
+		c.out = message
+	}
 	if err != nil {
 		return err
 	}

@@ -167,6 +167,16 @@ func entries(from uint64, count int) []*raft.Log {
 	return list
 }
 
+// appendMessage is the message of a request whose entries have their data.
+func appendMessage(b []byte, a *raft.AppendEntriesRequest, commit uint64) []byte {
+	b, err := encodeAppend(b, a, nil)
+	if err != nil {
+		panic(err)
+	}
+	setCommit(b, commit)
+	return b
+}
+
 // connections counts a transport's.
 type connections struct{ open, inbound, idle, pipelines int }
 

@@ -15,7 +15,7 @@ const (
 
 // Limits that only the transport knows.
 const (
-	appendBytesMax      = 4 << 20                       // entries of one AppendEntries; a larger entry travels alone
+	appendBytesFull     = 3 << 20                       // of an AppendEntries that takes no further entry
 	appendBodyMax       = record.FrameBytesMax + 64<<10 // body of an AppendEntries
 	smallBodyMax        = 16 << 10                      // body of a hello, a vote, an answer
 	installBodyMax      = 1 << 20                       // body of an InstallSnapshot: it carries a configuration
@@ -24,7 +24,7 @@ const (
 	chunkBytes          = 256 << 10                     // of a bulk transfer, in one message, at most
 	sendStepBytes       = 64 << 10                      // sent at a time: what a slow link must take within a timeout
 	textBytesMax        = 1 << 10                       // a node's id, an address, a name, an error
-	encodeBytesKept     = appendBytesMax + 1<<20        // an encode buffer that grew beyond it is not kept
+	encodeBytesKept     = 2 * appendBytesFull           // an encode buffer that grew beyond it is not kept
 	receiveBufferBytes  = 64 << 10                      // read ahead of one connection
 	sharedBodyMax       = 1 << 10                       // of an AppendEntries that shares its memory with the next ones
 	sharedBodiesBytes   = 16 << 10                      // that memory
@@ -45,7 +45,7 @@ const (
 	acceptRetryMax      = time.Second                   //
 	closeWait           = 5 * time.Second               // Close waits as long for answers that wait for the disk
 	helloTimeoutMax     = 5 * time.Second               // handshakes of a connection, its TLS included
-	windowBytesMax      = 4 * appendBytesMax            // of the entries under way to one follower
+	windowBytesMax      = 16 << 20                      // of the entries under way to one follower
 	windowRequestsMax   = 1024                          // under way to one follower
 	entryOverheadBytes  = 128                           // of memory, besides an entry's data
 	distantRoundTrip    = 10 * time.Millisecond         // from which on a follower's window grows

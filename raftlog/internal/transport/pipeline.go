@@ -46,6 +46,7 @@ type appendCall struct {
 	start    time.Time
 	sent     time.Time // after its wait for the window
 	bytes    int       // that it has in the window
+	large    bool      // it takes more than one piece to send
 	term     uint64
 	request  *raft.AppendEntriesRequest // nil for an announcement that raft has not asked for
 	response *raft.AppendEntriesResponse
@@ -117,14 +118,9 @@ func closeStalled(since map[*pipeline]int64) {
 func (p *pipeline) AppendEntries(
 	args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) (raft.AppendFuture, error) {
-	entries, err := trimEntries(args.Entries)
-	if err != nil {
-		return nil, err
-	}
 	if err := p.t.recheck(&p.c.peer, false); err != nil {
 		return nil, err
 	}
-	args.Entries = entries
 	p.t.match.observe(args.Term)
 	select {
 	case <-p.broken:
@@ -132,21 +128,27 @@ func (p *pipeline) AppendEntries(
 	default:
 	}
 	call := appendCall{start: time.Now(), term: args.Term, request: args, response: resp}
-	if len(entries) == 0 {
+	if len(args.Entries) == 0 {
 		return nil, p.announcer.announce(call, args)
 	}
 	return nil, p.announcer.sendEntries(call)
 }
 
-// send sends args with that commit index, and leaves call to the receiver.
-func (p *pipeline) send(call appendCall, args *raft.AppendEntriesRequest, commit uint64) error {
-	call.bytes = heldBytes(args.Entries)
+// encode makes the next message. It is all that this node holds of the entries that are under way to the follower.
+func (p *pipeline) encode(args *raft.AppendEntriesRequest) (err error) {
+	p.c.out, err = encodeAppend(p.c.out, args, p.t.o.AppendData)
+	return err
+}
+
+// send sends what encode has made, with that commit index, and leaves call to the receiver.
+func (p *pipeline) send(call appendCall, commit uint64) error {
+	setCommit(p.c.out, commit)
+	call.bytes, call.large = windowBytes(p.c.out, len(call.entries())), len(p.c.out) > sendStepBytes
 	if !p.window.enter(call.bytes, p.broken) {
 		return raft.ErrPipelineShutdown
 	}
 	call.sent = time.Now()
 	p.sent <- call
-	p.c.out = encodeAppend(p.c.out, args, commit)
 	err := p.c.wire.sendInSteps(p.c.out, p.t.o.Timeout)
 	p.c.out = reusable(p.c.out)
 	if err != nil {
@@ -226,7 +228,7 @@ func (p *pipeline) oldestCall() (call appendCall, deadline time.Time, ok bool) {
 // finish receives the answer to a call; false: raft will not go on with this pipeline.
 func (p *pipeline) finish(call *appendCall, deadline time.Time) bool {
 	entries := call.entries()
-	k, body, err := p.c.wire.receiveAnswer(isLarge(entries), deadline, p.t.o.Timeout)
+	k, body, err := p.c.wire.receiveAnswer(call.large, deadline, p.t.o.Timeout)
 	if err == nil {
 		p.c.record.touch()
 		err = decodeAnswerWith(&p.fields, k, kindAppended, body, func(f *codec.Reader) {
@@ -248,9 +250,6 @@ func (p *pipeline) deliverOrWithhold(call appendCall) bool {
 	entries := call.entries()
 	if len(entries) == 0 {
 		return p.deliver(p.withheld) && p.deliver(call)
-	}
-	for _, l := range entries { // raft needs only their indexes now, and the call is kept for a while
-		l.Data = nil
 	}
 	if call.start.Sub(p.deliveredAt) < withholdMax && lastIndex(entries) <= p.t.committed() {
 		p.withheld = call

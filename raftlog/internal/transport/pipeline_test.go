@@ -50,13 +50,18 @@ func answer(p raft.AppendPipeline) raft.AppendFuture {
 func TestPipeline(t *testing.T) {
 	onNet(t, 2, func(t *testing.T, nodes ...*wireNode) {
 		a, b := nodes[0], nodes[1]
+		a.restart(func(o *Options) {
+			o.AppendData = func(b []byte, _ *raft.Log) ([]byte, error) { return append(b, "data"...), nil }
+		})
 		b.disk.holds(1000)
 		b.raft(agree)
 		p := a.pipe()
 		start := time.Now()
 		sent := later(func() {
 			for i := uint64(1); i <= 100; i++ {
-				a.send(p, a.numbered(i))
+				request := a.numbered(i)
+				request.Entries[0].Data = nil // as raft gets it from the store
+				a.send(p, request)
 			}
 		})
 		for i := uint64(1); i <= 100; i++ {

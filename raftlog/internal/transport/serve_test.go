@@ -19,11 +19,11 @@ import (
 func TestGarbage(t *testing.T) {
 	x := raft.RPCHeader{ProtocolVersion: 3, ID: []byte("x"), Addr: []byte("x:1")}
 	asOther := &raft.AppendEntriesRequest{RPCHeader: testHeader, Term: 2}
-	beatWithIndex := encodeAppend(nil, &raft.AppendEntriesRequest{RPCHeader: x, Term: 2, PrevLogEntry: 1}, 0)
+	beatWithIndex := appendMessage(nil, &raft.AppendEntriesRequest{RPCHeader: x, Term: 2, PrevLogEntry: 1}, 0)
 	beatWithIndex[wireCovered] = byte(kindHeartbeat)
-	emptyAppend := encodeAppend(nil, &raft.AppendEntriesRequest{RPCHeader: x, Term: 2}, 0)
+	emptyAppend := appendMessage(nil, &raft.AppendEntriesRequest{RPCHeader: x, Term: 2}, 0)
 	emptyAppend[wireCovered] = byte(kindAppend)
-	cut := encodeAppend(nil, &raft.AppendEntriesRequest{RPCHeader: x, Term: 2, Entries: entries(1, 2)}, 0)
+	cut := appendMessage(nil, &raft.AppendEntriesRequest{RPCHeader: x, Term: 2, Entries: entries(1, 2)}, 0)
 	install := encodeInstall(nil, &raft.InstallSnapshotRequest{RPCHeader: x, Size: -1})
 	for name, message := range map[string][]byte{
 		"noise": bytes.Repeat([]byte("noise"), 100),
@@ -32,7 +32,7 @@ func TestGarbage(t *testing.T) {
 		"a second hello":              seal(encodeHello(nil, &testHello)),
 		"an answer":                   seal(encodeAnswer(nil, kindVoted, raft.RPCResponse{})),
 		"a chunk out of place":        seal(append(begin(nil, kindChunk), 1)),
-		"a heartbeat of another node": seal(encodeAppend(nil, asOther, 0)),
+		"a heartbeat of another node": seal(appendMessage(nil, asOther, 0)),
 		"a vote of another node":      seal(encodeVote(nil, &raft.RequestVoteRequest{RPCHeader: testHeader})),
 		"a heartbeat with an index":   seal(beatWithIndex),
 		"no entries after all":        seal(emptyAppend),
@@ -107,7 +107,7 @@ func TestRequestsOutliveTheirMessage(t *testing.T) {
 				var m []byte
 				switch r := r.(type) {
 				case *raft.AppendEntriesRequest:
-					m = encodeAppend(nil, r, 0)
+					m = appendMessage(nil, r, 0)
 				case *raft.RequestVoteRequest:
 					m = encodeVote(nil, r)
 				case *raft.RequestPreVoteRequest:
@@ -165,7 +165,7 @@ func TestSlowRaftHoldsItsConnectionBack(t *testing.T) {
 		b := nodes[0]
 		w := b.conversation()
 		x := raft.RPCHeader{ProtocolVersion: 3, ID: []byte("x"), Addr: []byte("x:1")}
-		m := seal(encodeAppend(nil, &raft.AppendEntriesRequest{
+		m := seal(appendMessage(nil, &raft.AppendEntriesRequest{
 			RPCHeader: x, Term: 2, Entries: []*raft.Log{{Index: 1, Data: make([]byte, 1<<20)}},
 		}, 0))
 		written := 0
@@ -200,7 +200,7 @@ func TestAnswersAreBounded(t *testing.T) {
 		})
 		w := b.conversation()
 		x := raft.RPCHeader{ProtocolVersion: 3, ID: []byte("x"), Addr: []byte("x:1")}
-		ask := seal(encodeAppend(nil, &raft.AppendEntriesRequest{
+		ask := seal(appendMessage(nil, &raft.AppendEntriesRequest{
 			RPCHeader: x, Term: 2, PrevLogEntry: 1, Entries: entries(2, 1),
 		}, 0))
 		ended := later(func() {

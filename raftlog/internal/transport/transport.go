@@ -44,6 +44,8 @@ type Transport struct {
 	leaderCommit atomic.Uint64 // the highest commit index that a leader has told
 	commitKnown  atomic.Bool   // since this start a heartbeat has told it
 
+	spare atomic.Pointer[[]byte] // the memory of the last large single call, for the next
+
 	tooOld sync.Map // by raft.ServerID; see TooOld
 
 	mu           sync.Mutex // never held while anything waits
@@ -192,7 +194,8 @@ func (t *Transport) AppendEntries(
 	for {
 		err := t.appendEntries(id, addr, args, resp)
 		var remote remoteError
-		if err == nil || errors.As(err, &remote) || isHeartbeat(args) || !t.shouldRetry(id, addr, args.Term) {
+		if err == nil || errors.As(err, &remote) || errors.Is(err, errUnsent) || isHeartbeat(args) ||
+			!t.shouldRetry(id, addr, args.Term) {
 			return err
 		}
 	}
@@ -214,11 +217,6 @@ func (t *Transport) shouldRetry(id raft.ServerID, addr raft.ServerAddress, term 
 func (t *Transport) appendEntries(
 	id raft.ServerID, addr raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
-	entries, err := trimEntries(args.Entries)
-	if err != nil {
-		return err
-	}
-	args.Entries = entries
 	timeout, beat := t.o.Timeout, isHeartbeat(args)
 	var pipelines map[*pipeline]int64
 	if beat {
@@ -231,10 +229,19 @@ func (t *Transport) appendEntries(
 	}
 	t.match.observe(args.Term)
 	var sent time.Time
-	err = t.call(id, addr, timeout, exchange{
-		request: func(b []byte) []byte {
+	var message []byte
+	err := t.call(id, addr, timeout, exchange{
+		request: func(b []byte) (_ []byte, err error) {
+			if len(args.Entries) > 0 {
+				if spare := t.spare.Swap(nil); spare != nil {
+					b = *spare
+				}
+			}
+			if b, err = encodeAppend(b, args, t.o.AppendData); err != nil {
+				return nil, err
+			}
 			sent = time.Now()
-			b = encodeAppend(b, args, t.commitToSend(args))
+			setCommit(b, t.commitToSend(args))
 			if beat && t.o.Committed != nil {
 				b = binary.LittleEndian.AppendUint64(b, t.o.Committed())
 				if t.o.Offer != nil {
@@ -246,7 +253,8 @@ func (t *Transport) appendEntries(
 					}
 				}
 			}
-			return b
+			message = b
+			return b, nil
 		},
 		answer: kindAppended,
 		decode: func(f *codec.Reader) {
@@ -262,12 +270,15 @@ func (t *Transport) appendEntries(
 			}
 		},
 	})
+	if cap(message) > sendStepBytes {
+		t.spare.Store(new(reusable(message)))
+	}
 	if beat && isTimeout(err) {
 		closeStalled(pipelines)
 	}
 	if err == nil {
 		t.acknowledged(id, args.Term, args.Entries, resp, sent)
-		if resp.Success && len(entries) > 0 {
+		if resp.Success && len(args.Entries) > 0 {
 			t.noteAccepted(id, args, time.Since(sent))
 		}
 	}
@@ -316,7 +327,7 @@ func (t *Transport) RequestVote(
 		}
 	}
 	return t.call(id, addr, t.shortCallTimeout()+VoteSyncMax, exchange{ // the voter writes to its disk first
-		request: func(b []byte) []byte { return encodeVote(b, args) },
+		request: func(b []byte) ([]byte, error) { return encodeVote(b, args), nil },
 		answer:  kindVoted,
 		decode: func(f *codec.Reader) {
 			decodeTermAnd(f, &resp.ProtocolVersion, &resp.Term, &resp.Granted)
@@ -335,7 +346,7 @@ func (t *Transport) RequestPreVote(
 		return err
 	}
 	return t.call(id, addr, t.shortCallTimeout(), exchange{
-		request: func(b []byte) []byte { return encodePreVote(b, args) },
+		request: func(b []byte) ([]byte, error) { return encodePreVote(b, args), nil },
 		answer:  kindPreVoted,
 		decode:  func(f *codec.Reader) { decodeTermAnd(f, &resp.ProtocolVersion, &resp.Term, &resp.Granted) },
 	})
@@ -383,8 +394,10 @@ func (t *Transport) timeoutNow(
 ) error {
 	t.match.revokeLease()
 	return t.call(id, addr, t.shortCallTimeout(), exchange{
-		request: func(b []byte) []byte { return binary.LittleEndian.AppendUint64(encodeTimeoutNow(b, r), term) },
-		answer:  kindTimedOut,
+		request: func(b []byte) ([]byte, error) {
+			return binary.LittleEndian.AppendUint64(encodeTimeoutNow(b, r), term), nil
+		},
+		answer: kindTimedOut,
 	})
 }
 

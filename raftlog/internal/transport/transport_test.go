@@ -198,7 +198,7 @@ func TestAnswersAreInOrder(t *testing.T) {
 		second.RPCHeader = x
 		second.Term = 3
 		for _, r := range []*raft.AppendEntriesRequest{first, second} {
-			if err := w.send(encodeAppend(nil, r, 0), time.Time{}); err != nil {
+			if err := w.send(appendMessage(nil, r, 0), time.Time{}); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -29,12 +29,12 @@ func newWindow(least int) *window {
 	return &window{least: least, limit: least, freed: make(chan struct{}, 1)}
 }
 
-// heldBytes is about how much memory entries take while they are under way.
-func heldBytes(entries []*raft.Log) (bytes int) {
-	for _, l := range entries {
-		bytes += entryOverheadBytes + len(l.Data) + len(l.Extensions)
+// windowBytes is what a message with so many entries counts for. An announcement counts for nothing.
+func windowBytes(message []byte, entries int) int {
+	if entries == 0 {
+		return 0
 	}
-	return bytes
+	return len(message) + entries*entryOverheadBytes
 }
 
 // enter waits until a request of that size may be sent. It returns false if broken is closed first.

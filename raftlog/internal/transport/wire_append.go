@@ -28,6 +28,8 @@ import (
 // A message is decoded in place, into the request before it. The entries' data aliases the message's buffer, which is
 // not reused.
 
+const entryHeadBytes = 3*8 + 1 + 2*4
+
 // readOptional reads a number at the end of a message, 0 if the sender has put none there.
 func readOptional(f *codec.Reader) uint64 {
 	if f.Len() < 8 {
@@ -51,22 +53,6 @@ func appendKind(a *raft.AppendEntriesRequest) kind {
 	return kindAnnounce
 }
 
-// trimEntries is the beginning of entries that fits into a message. Raft goes by what is left in the request when it
-// learns the answer, so that the rest follows with the next one.
-func trimEntries(entries []*raft.Log) ([]*raft.Log, error) {
-	size := 0
-	for i, l := range entries {
-		size += len(l.Data) + len(l.Extensions)
-		if i == 0 && size > appendBodyMax-smallBodyMax {
-			return nil, fmt.Errorf("raftlog: entry %d has %d bytes, too many for a message", l.Index, size)
-		}
-		if (i > 0 && size > appendBytesMax) || i == EntriesPerMessageMax {
-			return entries[:i], nil
-		}
-	}
-	return entries, nil
-}
-
 // lastIndex is that of the last entry, 0 if there is none.
 func lastIndex(entries []*raft.Log) uint64 {
 	if len(entries) == 0 {
@@ -75,42 +61,67 @@ func lastIndex(entries []*raft.Log) uint64 {
 	return entries[len(entries)-1].Index
 }
 
-// isLarge reports whether entries take more than one piece to send.
-func isLarge(entries []*raft.Log) bool {
-	size := 0
-	for _, l := range entries {
-		size += len(l.Data) + len(l.Extensions)
-		if size > sendStepBytes {
-			return true
-		}
-	}
-	return false
-}
+// dataSource is the type of Options.AppendData.
+type dataSource func(b []byte, l *raft.Log) ([]byte, error)
 
-// encodeAppend makes the message of a; commit stands in for its commit index.
-func encodeAppend(b []byte, a *raft.AppendEntriesRequest, commit uint64) []byte {
+// encodeAppend makes the message of a, still without a commit index, which depends on its entries (setCommit). It takes
+// entries until it is full, and cuts the others from a. Raft goes by what is left in the request when it learns the
+// answer, so that the rest follows with the next one. It fails only if it cannot take the first.
+func encodeAppend(b []byte, a *raft.AppendEntriesRequest, source dataSource) (_ []byte, err error) {
+	if source != nil && a.PrevLogEntry > 0 && a.PrevLogTerm == 0 {
+		previous := raft.Log{Index: a.PrevLogEntry}
+		if b, err = source(b[:0], &previous); err != nil {
+			return b, err
+		}
+		a.PrevLogTerm = previous.Term
+	}
 	b = begin(b, appendKind(a))
 	b = binary.LittleEndian.AppendUint64(b, a.Term)
 	b = binary.LittleEndian.AppendUint64(b, a.PrevLogEntry)
 	b = binary.LittleEndian.AppendUint64(b, a.PrevLogTerm)
-	b = binary.LittleEndian.AppendUint64(b, commit)
+	b = binary.LittleEndian.AppendUint64(b, 0)
 	b = encodeHeader(b, &a.RPCHeader)
-	b = binary.LittleEndian.AppendUint32(b, uint32(len(a.Entries)))
-	for _, l := range a.Entries {
-		b = encodeEntry(b, l)
+	countAt, count := len(b), 0
+	b = binary.LittleEndian.AppendUint32(b, 0)
+	for ; count < min(len(a.Entries), EntriesPerMessageMax) && len(b) < appendBytesFull; count++ {
+		end := len(b)
+		if b, err = encodeEntry(b, a.Entries[count], source); err != nil {
+			if count == 0 {
+				return b, err
+			}
+			b = b[:end]
+			break
+		}
 	}
-	return b
+	binary.LittleEndian.PutUint32(b[countAt:], uint32(count))
+	a.Entries = a.Entries[:count]
+	return b, nil
 }
 
-func encodeEntry(b []byte, l *raft.Log) []byte {
-	b = binary.LittleEndian.AppendUint64(b, l.Index)
-	b = binary.LittleEndian.AppendUint64(b, l.Term)
-	b = binary.LittleEndian.AppendUint64(b, uint64(unixNano(l.AppendedAt)))
-	b = append(b, byte(l.Type))
-	b = binary.LittleEndian.AppendUint32(b, uint32(len(l.Data)))
-	b = binary.LittleEndian.AppendUint32(b, uint32(len(l.Extensions)))
-	b = append(b, l.Data...)
-	return append(b, l.Extensions...)
+// setCommit puts the commit index into a message of encodeAppend.
+func setCommit(message []byte, commit uint64) {
+	binary.LittleEndian.PutUint64(message[wireHeadBytes+3*8:], commit)
+}
+
+// encodeEntry appends l to a message. The head is filled in last, because the source may change l.
+func encodeEntry(b []byte, l *raft.Log, source dataSource) (_ []byte, err error) {
+	start := len(b)
+	b = append(b, make([]byte, entryHeadBytes)...)
+	if source == nil || l.Type != raft.LogCommand || len(l.Data) > 0 {
+		b = append(b, l.Data...)
+	} else if b, err = source(b, l); err != nil {
+		return b, err
+	}
+	head := binary.LittleEndian.AppendUint64(b[:start], l.Index)
+	head = binary.LittleEndian.AppendUint64(head, l.Term)
+	head = binary.LittleEndian.AppendUint64(head, uint64(unixNano(l.AppendedAt)))
+	head = append(head, byte(l.Type))
+	head = binary.LittleEndian.AppendUint32(head, uint32(len(b)-start-entryHeadBytes))
+	binary.LittleEndian.PutUint32(b[len(head):], uint32(len(l.Extensions)))
+	if b = append(b, l.Extensions...); len(b)-wireHeadBytes > appendBodyMax {
+		return b, fmt.Errorf("entry %d has %d bytes, too many for a message", l.Index, len(b)-start)
+	}
+	return b, nil
 }
 
 func unixNano(t time.Time) int64 {

@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ayder/internal/codec"
+	"ayder/internal/record"
 	"ayder/test/testkit"
 )
 
@@ -69,7 +70,7 @@ func appendRequests() map[kind]*raft.AppendEntriesRequest {
 
 func TestAppendRoundTrip(t *testing.T) {
 	for want, request := range appendRequests() {
-		k, f := opened(t, encodeAppend(nil, request, request.LeaderCommitIndex))
+		k, f := opened(t, appendMessage(nil, request, request.LeaderCommitIndex))
 		got := new(raft.AppendEntriesRequest)
 		decodeAppend(f, got)
 		for _, l := range got.Entries {
@@ -86,7 +87,7 @@ func TestAppendRoundTrip(t *testing.T) {
 
 // TestCommitIndexIsAnArgument: the caller decides what is said of the commit index.
 func TestCommitIndexIsAnArgument(t *testing.T) {
-	_, f := opened(t, encodeAppend(nil, appendRequests()[kindAnnounce], 2))
+	_, f := opened(t, appendMessage(nil, appendRequests()[kindAnnounce], 2))
 	got := new(raft.AppendEntriesRequest)
 	decodeAppend(f, got)
 	if got.LeaderCommitIndex != 2 {
@@ -180,7 +181,7 @@ func TestMoreAtTheEnd(t *testing.T) {
 			t.Errorf("kind %d: %v, got\n%+v\nexpected\n%+v", k, err, got, c.want)
 		}
 	}
-	_, f := opened(t, append(encodeAppend(nil, appendRequests()[kindAppend], 4), "something new"...))
+	_, f := opened(t, append(appendMessage(nil, appendRequests()[kindAppend], 4), "something new"...))
 	got := new(raft.AppendEntriesRequest)
 	decodeAppend(f, got)
 	if f.Failed() || len(got.Entries) != 3 {
@@ -201,7 +202,7 @@ func TestLessAtTheEnd(t *testing.T) {
 	}
 	request := appendRequests()[kindAppend]
 	request.Entries[0].Data = request.Entries[0].Data[:50]
-	k, f := opened(t, encodeAppend(nil, request, 4))
+	k, f := opened(t, appendMessage(nil, request, 4))
 	body := f.Rest()
 	for n := range body {
 		g, got := new(codec.NewReader(body[:n])), new(raft.AppendEntriesRequest)
@@ -291,7 +292,7 @@ func TestNoMessage(t *testing.T) {
 // TestCountOfEntries: a count that lies takes no memory.
 func TestCountOfEntries(t *testing.T) {
 	request := &raft.AppendEntriesRequest{RPCHeader: testHeader}
-	b := encodeAppend(nil, request, 0)
+	b := appendMessage(nil, request, 0)
 	for _, count := range []uint32{1, EntriesPerMessageMax, EntriesPerMessageMax + 1, 1<<32 - 1} {
 		binary.LittleEndian.PutUint32(b[len(b)-4:], count)
 		f, got := new(codec.NewReader(b[wireHeadBytes:])), new(raft.AppendEntriesRequest)
@@ -301,7 +302,7 @@ func TestCountOfEntries(t *testing.T) {
 		}
 	}
 	for _, sizes := range [][2]uint32{{1 << 31, 1 << 31}, {1<<32 - 1, 1}, {0, 1<<32 - 1}} {
-		entry := encodeEntry(nil, &raft.Log{Data: []byte("x")})
+		entry, _ := encodeEntry(nil, &raft.Log{Data: []byte("x")}, nil)
 		binary.LittleEndian.PutUint32(entry[25:], sizes[0])
 		binary.LittleEndian.PutUint32(entry[29:], sizes[1])
 		f := new(codec.NewReader(entry))
@@ -326,8 +327,8 @@ func TestTooLongToSend(t *testing.T) {
 // next.
 func TestEntriesLieInTheMessage(t *testing.T) {
 	first, second := entries(1, 2), entries(3, 2)
-	b := seal(encodeAppend(nil, &raft.AppendEntriesRequest{Entries: first}, 0))
-	b = append(b, seal(encodeAppend(nil, &raft.AppendEntriesRequest{Entries: second}, 0))...)
+	b := seal(appendMessage(nil, &raft.AppendEntriesRequest{Entries: first}, 0))
+	b = append(b, seal(appendMessage(nil, &raft.AppendEntriesRequest{Entries: second}, 0))...)
 	w := arrived(b)
 	var got []*raft.Log
 	for range 2 {
@@ -358,7 +359,7 @@ func TestAllocations(t *testing.T) {
 		return
 	}
 	decode := func(count int) float64 {
-		message := seal(encodeAppend(nil, &raft.AppendEntriesRequest{
+		message := seal(appendMessage(nil, &raft.AppendEntriesRequest{
 			RPCHeader: testHeader, Entries: entries(1, count),
 		}, 0))
 		conn := &bytesConn{r: bytes.NewReader(nil)}
@@ -379,7 +380,7 @@ func TestAllocations(t *testing.T) {
 	}
 	request := &raft.AppendEntriesRequest{RPCHeader: testHeader, Entries: entries(1, EntriesPerMessageMax)}
 	var b []byte
-	if n := testing.AllocsPerRun(100, func() { b = seal(encodeAppend(b, request, 0)) }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { b = seal(appendMessage(b, request, 0)) }); n != 0 {
 		t.Errorf("%v allocations to encode", n)
 	}
 	if n := testing.AllocsPerRun(100, func() {
@@ -406,26 +407,27 @@ func TestTrimEntries(t *testing.T) {
 		{nil, 0},
 		{entries(1, EntriesPerMessageMax), EntriesPerMessageMax},
 		{entries(1, EntriesPerMessageMax+1), EntriesPerMessageMax},
-		{sized(appendBytesMax/2, appendBytesMax/2, 1), 2},
-		{sized(appendBytesMax, 0, 1), 2},
-		{sized(2*appendBytesMax, 1), 1},
-		{sized(1, 2*appendBytesMax), 1},
-		{sized(1<<20, 1<<20, 1<<20, 1<<20, 1<<20), 4},
+		{sized(appendBytesFull/2, appendBytesFull/2, 1), 2},
+		{sized(appendBytesFull, 1), 1},
+		{sized(1, appendBytesFull, 1), 2},
+		{sized(1<<20, record.FrameBytesMax), 1},
+		{sized(1<<20, 1<<20, 1<<20, 1<<20, 1<<20), 3},
 	} {
-		got, err := trimEntries(c.entries)
-		if err != nil || len(got) != c.want {
+		request := raft.AppendEntriesRequest{Entries: c.entries}
+		_, err := encodeAppend(nil, &request, nil)
+		if got := request.Entries; err != nil || len(got) != c.want {
 			t.Errorf("%d entries: got %d, %v, expected %d", len(c.entries), len(got), err, c.want)
 		}
 	}
-	if _, err := trimEntries([]*raft.Log{{Extensions: make([]byte, appendBodyMax)}}); err == nil {
+	if _, err := encodeAppend(nil, &raft.AppendEntriesRequest{Entries: sized(appendBodyMax)}, nil); err == nil {
 		t.Error("an entry that no message can hold")
 	}
 }
 
 // TestBuffersAreKeptWithinReason: a message of the usual largest size reuses its buffer, a monster's is given up.
 func TestBuffersAreKeptWithinReason(t *testing.T) {
-	full := []*raft.Log{{Data: make([]byte, appendBytesMax)}}
-	b := reusable(seal(encodeAppend(make([]byte, 0, appendBytesMax+1<<10),
+	full := []*raft.Log{{Data: make([]byte, appendBytesFull)}}
+	b := reusable(seal(appendMessage(make([]byte, 0, appendBytesFull+1<<10),
 		&raft.AppendEntriesRequest{Entries: full}, 0)))
 	if cap(b) == 0 || len(b) != 0 {
 		t.Error("a usual buffer was given up")
@@ -442,7 +444,7 @@ func FuzzReceive(f *testing.F) {
 		for _, l := range request.Entries {
 			l.Data = l.Data[:min(len(l.Data), 20)]
 		}
-		f.Add(seal(encodeAppend(nil, request, 1)))
+		f.Add(seal(appendMessage(nil, request, 1)))
 	}
 	for _, c := range rare() {
 		f.Add(seal(c.message))
@@ -488,7 +490,7 @@ func decodeAnything(t *testing.T, k kind, body []byte) {
 	if f.Failed() {
 		return
 	}
-	_, g := opened(t, encodeAppend(nil, a, a.LeaderCommitIndex))
+	_, g := opened(t, appendMessage(nil, a, a.LeaderCommitIndex))
 	again := new(raft.AppendEntriesRequest)
 	decodeAppend(g, again)
 	if g.Failed() || !reflect.DeepEqual(a, again) {
@@ -501,7 +503,7 @@ func TestRandomBytes(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(1, 2))
-	message := seal(encodeAppend(nil, &raft.AppendEntriesRequest{RPCHeader: testHeader, Entries: entries(1, 5)}, 0))
+	message := seal(appendMessage(nil, &raft.AppendEntriesRequest{RPCHeader: testHeader, Entries: entries(1, 5)}, 0))
 	for range testkit.BriefOrLong(4000, 20_000) {
 		b := bytes.Clone(message)
 		for range 1 + rng.IntN(3) {
