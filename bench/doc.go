@@ -7,6 +7,7 @@
 //	floor/         a C program that does the least that a durable server can
 //	scale/         lists and starts with many topics, groups and keys; slow uploads; ten million values
 //	calls/         ten million calls of the Go library, to a server with little memory
+//	catchup/       a follower that has missed a gigabyte, in a cluster with little memory
 //	pages/         a message for one user, while ten thousand have an event stream open
 //	patterns/      a group and a stream that read ten thousand topics by a pattern
 //	pipelines/     recovery and saving of large states, quiet windows, idle pipelines, ten thousand topics

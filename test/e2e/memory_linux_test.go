@@ -17,6 +17,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -250,6 +251,53 @@ func TestSmallMemoryFollowsLargeLeader(t *testing.T) {
 	c.Lead(small)
 	produce()
 	mustHaveSurvived(t, small.Process(), 192*mib)
+}
+
+// bench/catchup measures how long this takes.
+func TestSmallMemoryCatchesUp(t *testing.T) {
+	testkit.LongOnly(t)
+	const limit = 256 * mib
+	c := smallCluster(t, limit, limit, limit)
+	late := c.Follower()
+	c.Crash(late)
+	small, large := strings.Repeat(`{"event":"click"}`+"\n", 1000), strings.Repeat("x", 2_000_000)
+	for range 8000 {
+		c.MustDo("POST", "/broker/topics/small/produce-ndjson?partition=0", small)
+	}
+	for range 500 {
+		c.MustDo("POST", "/broker/topics/large/produce?partition=0", large)
+	}
+	missed, err := c.Status(c.Leader(late))
+	testkit.Must(t, err)
+	keys := 0
+	putUntilApplied := func(index uint64) {
+		testkit.Eventually(t, fmt.Sprint("the follower applies index ", index), func() bool {
+			keys++
+			c.MustDo("PUT", fmt.Sprint("/kv/locks/", keys), "mine")
+			if !late.Running() {
+				t.Fatalf("the follower was killed:\n%s", late.Server.Log())
+			}
+			s, err := c.Status(late)
+			return err == nil && s.Applied >= index
+		})
+	}
+	c.Begin(late)
+	putUntilApplied(missed.Last - 400) // among the large batches
+	testkit.Must(t, late.Process().Signal(syscall.SIGSTOP))
+	for range 50 {
+		c.MustDo("POST", "/broker/topics/large/produce?partition=0", large)
+	}
+	testkit.Must(t, late.Process().Signal(syscall.SIGCONT))
+	putUntilApplied(missed.Last - 200)
+	c.Crash(late)
+	c.Begin(late)
+	putUntilApplied(missed.Last + 50)
+	for _, n := range c.Nodes {
+		mustHaveSurvived(t, n.Process(), limit)
+		if strings.Contains(n.Server.Log(), "memory is full") {
+			t.Errorf("%s had no memory for new keys:\n%s", n.ID, n.Server.Log())
+		}
+	}
 }
 
 func TestSmallMemoryOpensLargeSegments(t *testing.T) {
