@@ -360,6 +360,7 @@ func (c *checker) checkFiles(o *rangeResult, s *step, inline []byte, r *replay) 
 			return afterFirstLine(b), err
 		}
 	}}
+	chunks.size = func(i int) int64 { return unknown[i].chunk.size() }
 	for i, p := range unknown {
 		b, err := chunks.at(i)
 		if err != nil && !isFault(err) {

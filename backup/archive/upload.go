@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"ayder/aof"
 )
@@ -120,6 +121,7 @@ type transfer struct {
 	key  string          // of the piece whose chunks are being added
 	ctx  context.Context // ends when one has failed
 	puts *errgroup.Group
+	room *semaphore.Weighted // for the bytes of the puts
 
 	mu      sync.Mutex
 	arrived map[chunk]string // and the keys of their pieces
@@ -129,6 +131,7 @@ func (w *Writer) newTransfer(ctx context.Context, p *aof.Piece) *transfer {
 	t := &transfer{w: w, key: keyOf(p), arrived: map[chunk]string{}}
 	t.puts, t.ctx = errgroup.WithContext(ctx)
 	t.puts.SetLimit(transfersMax)
+	t.room = semaphore.NewWeighted(transferBytesMax)
 	return t
 }
 
@@ -144,8 +147,14 @@ func (t *transfer) add(b []byte, timeMs uint64, inline bool) chunk {
 		return c
 	}
 	key, name := t.key, c.object().name()
+	bytes := min(int64(len(b)), transferBytesMax)
+	if t.room.Acquire(t.ctx, bytes) != nil {
+		t.puts.Go(t.ctx.Err)
+		return c
+	}
 	sealed, err := w.a.seal(name, b)
 	t.puts.Go(func() error {
+		defer t.room.Release(bytes)
 		if err != nil {
 			return err
 		}

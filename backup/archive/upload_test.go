@@ -1,7 +1,11 @@
 package archive
 
 import (
+	"context"
+	"crypto/rand"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ayder/aof"
@@ -47,4 +51,47 @@ func TestAnUnusedBlobMayBeShared(t *testing.T) {
 	testkit.Must(t, w.deleteUnused(t.Context()))
 	_, err = a.read(t.Context(), &upload("new")[0].Chunks[0])
 	testkit.Must(t, err)
+}
+
+// slowStore counts the bytes that are being put at once.
+type slowStore struct {
+	objstore.Store
+
+	mu        sync.Mutex
+	now, most int
+}
+
+func (s *slowStore) Put(_ context.Context, _ string, data []byte, _ bool) error {
+	add := func(bytes int) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.now += bytes
+		s.most = max(s.most, s.now)
+	}
+	add(len(data))
+	time.Sleep(time.Second)
+	add(-len(data))
+	return nil
+}
+
+// A chunk has at least one frame, however large that is.
+func TestLargeChunksArePutFewerAtATime(t *testing.T) {
+	a, err := Open(aof.OS(), objstore.Location{URL: t.TempDir()}, "")
+	testkit.Must(t, err)
+	_, err = a.seal("", nil) // the encoder has channels, which must not belong to the bubble
+	testkit.Must(t, err)
+	synctest.Test(t, func(t *testing.T) {
+		store := new(slowStore)
+		w := a.On(store).NewWriter(new(zeroLog), Options{Now: time.Now})
+		w.uploads.reset()
+		transfer, b := w.newTransfer(t.Context(), new(aof.Piece)), make([]byte, 2*chunkBytes)
+		for range 3 {
+			_, _ = rand.Read(b)
+			transfer.add(b, 0, false)
+		}
+		testkit.Must(t, transfer.wait())
+		if store.most <= len(b) || store.most > transferBytesMax || len(transfer.arrived) != 3 {
+			t.Errorf("%d chunks have arrived, and %d bytes were put at once", len(transfer.arrived), store.most)
+		}
+	})
 }
