@@ -19,6 +19,7 @@ const (
 	pageBytesFirst      = 32 << 10
 	pageBytesMax        = 2 << 20   // so that the destination reuses the memory of its batch
 	pagesBytesMax       = 32 << 20  // for all links of a large machine together
+	largeBytesMax       = 128 << 20 // likewise, of the pages that one large message takes beyond their share
 	pageBytesLowLatency = 256 << 10 // with low latency, larger ones gain little and delay producers
 	frameBytes          = 64 << 10  // compressed at once, before the goroutine yields
 	scanBytesMax        = 64 << 20  // that one page reads, including what its filter leaves out

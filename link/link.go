@@ -43,6 +43,7 @@ type Service struct {
 	Drain    func() // ends all waiting, so that the node can stop
 
 	known knownSums
+	large *budget.Semaphore // see memory.go
 
 	mu         sync.Mutex
 	links      map[string]*link
@@ -52,6 +53,7 @@ type Service struct {
 // New returns a service without links.
 func New(o Options) *Service {
 	s := &Service{Options: o, id: rand.Text(), links: map[string]*link{}, keyWatches: map[*broker.Loop]*keywatch.Set{}}
+	s.large = budget.NewSemaphore(o.Memory.Share(largeBytesMax))
 	s.lifetime, s.Drain = context.WithCancel(context.Background())
 	return s
 }

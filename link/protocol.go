@@ -10,6 +10,7 @@ import (
 
 	"ayder/broker"
 	"ayder/broker/problem"
+	"ayder/internal/budget"
 )
 
 // end is a topic on this server or on a remote. A link reads from one and writes to another, so push and pull are the
@@ -79,6 +80,8 @@ type Query struct {
 	Bytes     int        `json:"max_bytes,omitempty"` // of the records; the first may exceed it
 	KeyPrefix string     `json:"key_prefix,omitempty"`
 	TimeMs    *uint64    `json:"from_ts_ms,omitempty"` // the page's ranges are to begin with what was stored then
+
+	memory *budget.Claim // for the page, if a runner asks; see memory.go
 }
 
 // Sender says whose messages a destination gets.

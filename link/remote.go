@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"strconv"
@@ -15,7 +14,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/client"
 	"ayder/engine"
-	"ayder/internal/record"
+	"ayder/internal/budget"
 )
 
 // remoteEnd is a topic on a remote, whose routes serve it as a Local. One goroutine may use it at a time.
@@ -25,6 +24,7 @@ type remoteEnd struct {
 	other         string        // the topic at the link's other end, on this server
 	puller        string        // the link's name, if it pulls
 	timeout       time.Duration // for a page, which may be one large message on a slow network
+	memory        *budget.Claim // of the Read that is under way; may be nil
 }
 
 const serverField = "Ayder-Link-Server"
@@ -50,6 +50,8 @@ func (r *refusal) Is(target error) bool { return (&problem.Error{Code: r.Code}).
 // Read implements end.
 func (d *remoteEnd) Read(ctx context.Context, q Query, wait time.Duration) (*Page, error) {
 	wait = min(wait, pollMax)
+	d.memory = q.memory
+	defer func() { d.memory = nil }()
 	post := d.post
 	if q.Bytes == 0 { // it begins a session, or an operator waits for it
 		post = d.try
@@ -150,7 +152,7 @@ func (d *remoteEnd) exchange(ctx context.Context, call string, body []byte) ([]b
 		return nil, err
 	}
 	defer response.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(response.Body, headBytesMax+record.FrameBytesMax))
+	answer, err := d.readAnswer(ctx, response)
 	status := response.StatusCode
 	if d.topic == d.other && response.Header.Get(serverField) == d.service.id {
 		return nil, fmt.Errorf("it leads back to this server, so %q would be copied into itself; choose another "+

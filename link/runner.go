@@ -10,6 +10,7 @@ import (
 
 	"ayder/broker"
 	"ayder/broker/problem"
+	"ayder/internal/budget"
 )
 
 // runner copies for one version of a link.
@@ -109,7 +110,7 @@ func (r *runner) session(ctx context.Context) error {
 }
 
 func (r *runner) query(at []Position, bytes int) Query {
-	return Query{r.Source, at, r.first, bytes, r.KeyPrefix, nil}
+	return Query{Source: r.Source, Positions: at, First: r.first, Bytes: bytes, KeyPrefix: r.KeyPrefix}
 }
 
 // fetched is the outcome of a read.
@@ -120,15 +121,16 @@ type fetched struct {
 	err  error
 }
 
-// fetch begins to read the page that follows the stored positions.
+// fetch begins to read the page that follows the stored positions. The caller releases its memory.
 func (r *runner) fetch(ctx context.Context, stored *Opened, wait time.Duration) <-chan fetched {
 	r.bytes = max(min(r.bytes, stored.Bytes, r.service.pageBytesMax()), 1)
 	q := r.query(r.adjusted(stored.Positions), r.bytes)
+	q.memory = r.service.large.Claim(r.Remote)
 	done := make(chan fetched, 1)
 	go func() {
 		defer close(done)
-		f, began := fetched{Query: q}, time.Now()
-		f.page, f.err = r.from.Read(ctx, q, wait)
+		page, began, err := r.read(ctx, q, wait)
+		f := fetched{Query: q, page: page, err: err}
 		if wait == 0 {
 			f.took = time.Since(began)
 		}
@@ -142,10 +144,15 @@ func (r *runner) copyPages(ctx context.Context, sender Sender, stored *Opened) e
 	checked, cancel := r.service.after(ctx, idleCheck)
 	defer cancel()
 	next := r.fetch(ctx, stored, 0)
-	defer func() { <-next }() // an end serves one call at a time
-	var due []Range           // see rangesDueBeforeFork
+	var memory *budget.Claim // of the page at hand
+	defer func() {
+		memory.Release()
+		(<-next).memory.Release() // an end serves one call at a time
+	}()
+	var due []Range // see rangesDueBeforeFork
 	for waited := false; ; {
 		f := <-next
+		memory = f.memory
 		switch {
 		case f.err != nil || ctx.Err() != nil: // a deposed leader may lack messages, and must not call that diverged
 			r.shrink(r.bytes / 4)
@@ -181,6 +188,7 @@ func (r *runner) copyPages(ctx context.Context, sender Sender, stored *Opened) e
 		if err := r.write(ctx, sender, stored, pg); err != nil {
 			return r.refused(pg, err)
 		}
+		memory.Release()
 		r.confirmed(stored, pg, max(f.took, time.Since(began)))
 		if checked.Err() != nil && r.Push != "" { // a write says nothing about the partitions that it leaves out
 			return nil

@@ -1,12 +1,15 @@
 package integration
 
 import (
+	"crypto/rand"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"ayder/client"
 	"ayder/test/testkit"
 	"ayder/test/testkit/certstest"
 	"ayder/test/testkit/tenant"
@@ -80,5 +83,30 @@ func TestAPullFromAnOldCentreIsNotResumedFromATime(t *testing.T) {
 	got := r.edge.ask("POST", linkPath+"/resume", `{"from_ts_ms":1}`)
 	if got.Status != 409 || !strings.Contains(string(got.Body), oldServer) || r.edge.status().State != "paused" {
 		t.Error(got.String())
+	}
+}
+
+// Each message is more than a link's share of the memory, and few fit beside each other.
+func TestManyLinksTakeTurnsWithLargeMessages(t *testing.T) {
+	testkit.Slow(t)
+	const links, messages = 12, 2
+	for _, spec := range []string{pushLink, pullLink} {
+		r := startLinkRig(t, spec, 1, "--memory-limit=64MiB", "--partitions=1")
+		r.source.createTopic("from", 1)
+		for i := range links {
+			r.edge.must("PUT", fmt.Sprint(linkPath, i), spec+"}")
+		}
+		value := make([]byte, 300_000)
+		for range messages {
+			_, _ = rand.Read(value)
+			r.source.must("POST", "/broker/topics/from/produce", string(value))
+		}
+		testkit.Eventually(t, "all links have copied all messages", func() bool {
+			var to struct {
+				Ranges []client.Range `json:"partition_list"`
+			}
+			described := r.destination.ask("GET", "/broker/topics/to", "")
+			return described.JSON(&to) == nil && len(to.Ranges) == 1 && to.Ranges[0].Next == links*messages
+		})
 	}
 }
