@@ -53,6 +53,12 @@ const (
 	tallyLeadSlackMs     = 1000            // by which those may be off because the clock was set
 )
 
+// Limits of all pipelines together, besides their states.
+const (
+	pipelineBuffersBytesMax = 256 << 20 // that they keep from one turn to the next
+	unwrittenStepsBytesMax  = 64 << 20  // that wait for a batch, beyond which no further step is made
+)
+
 // Limits of the workers.
 const (
 	readersMin         = 4 // goroutines that read from the disk, unless memory is small

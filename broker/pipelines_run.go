@@ -30,6 +30,8 @@ type pipelines struct {
 	ready   []*pipeline          // whose step waits for a batch
 	timer   Timer
 
+	unwritten unwrittenSteps
+
 	// reconcile looks at no pipeline unless one is due, or the pipelines or topics have changed since it last did.
 	due          bool // a pipeline is to be started, and nothing will notify it
 	listed       []*engine.Pipeline
@@ -57,6 +59,8 @@ type pipeline struct {
 	step     *eval.Step
 	letters  *pipelineLetters
 	timer    Timer // for eval.Result.RetryAt
+
+	unwrittenBytes int64 // that step and letters count for in pipelines.unwritten
 
 	state, reason string
 	failedBy      *eval.MessageID
@@ -173,6 +177,7 @@ func (r *pipelines) writeSteps() {
 	default:
 		r.ready = slices.DeleteFunc(r.ready, (*pipeline).write)
 	}
+	r.resumePostponed()
 }
 
 // retry starts a failed pipeline again. With skipMessage, it passes over the message that has failed it.
@@ -206,6 +211,7 @@ func (p *pipeline) dropExecutor() {
 		p.executor.Close()
 	}
 	p.loop.StopTimer(&p.timer)
+	p.uncount()
 	p.executor, p.step = nil, nil
 	p.letters, p.resting = nil, false
 	p.forgetExecutor()
@@ -305,8 +311,9 @@ func (p *pipeline) start() bool {
 		p.executor.Restart = p.restart
 	}
 	executor := p.executor
-	return l.broker.pipelineWorkers.Add(func(w *eval.Worker) {
-		executor.Work(w, func(r eval.Result) { l.net.Post(func() { p.onWorkDone(executor, r) }) })
+	return l.pipelines.work(executor, func(r eval.Result, bytes int64) {
+		p.unwrittenBytes += bytes
+		p.onWorkDone(executor, r)
 	})
 }
 
@@ -316,6 +323,7 @@ func (p *pipeline) onWorkDone(executor *eval.Executor, r eval.Result) {
 	p.busy = false
 	if p.executor != executor {
 		executor.Close()
+		p.uncount()
 		if l.pipelines.running[p.ID()] == p {
 			p.notify()
 		}
@@ -360,8 +368,12 @@ func (p *pipeline) write() (done bool) {
 		p.fail("the output topic was deleted")
 		return true
 	case p.step != nil && !p.writeStep(at):
+		if p.state == stateWaiting && p.reason != problem.DiskFull.Message {
+			p.uncount()
+		}
 		return false
 	}
+	p.uncount() // its letters wait for another topic
 	return p.letters == nil || p.sendLetters(at)
 }
 

@@ -22,6 +22,7 @@ type Env struct {
 	StepBytesMax int // space in a batch for one step of a pipeline
 	Memory       budget.Budget
 	StateMemory  *StateMemory
+	BufferMemory *StateMemory // for what pipelines keep from one turn to the next
 
 	Now             func() uint64 // the log's time, which is at least what any clock has shown
 	Stamp           func() uint64 // the time that a message would get now, in Unix milliseconds

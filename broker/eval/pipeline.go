@@ -26,6 +26,7 @@ type Executor struct {
 	recovery  *recovery // nil: the state is complete
 	startedAt int64
 	claim     memoryClaim
+	buffers   memoryClaim // see pipeline_buffers.go
 
 	steps       uint64
 	journalNext uint64
@@ -97,8 +98,9 @@ var ErrPaused = errors.New("the pipeline is paused")
 func NewExecutor(env *Env, p *engine.Pipeline, from engine.PipelineProgress) *Executor {
 	r := &Executor{
 		env: env, pipe: p, recovery: &recovery{PipelineProgress: from}, startedAt: netpoll.Now(),
-		claim: memoryClaim{budget: env.StateMemory, tenant: p.Spec().Creator.Tenant},
-		steps: from.Steps, journalNext: from.JournalNext, lost: from.Lost,
+		claim:   memoryClaim{budget: env.StateMemory, tenant: p.Spec().Creator.Tenant},
+		buffers: memoryClaim{budget: env.BufferMemory},
+		steps:   from.Steps, journalNext: from.JournalNext, lost: from.Lost,
 	}
 	r.emit, r.reader = r.takeRow, &pipeReader{executor: r}
 	return r
@@ -107,8 +109,11 @@ func NewExecutor(env *Env, p *engine.Pipeline, from engine.PipelineProgress) *Ex
 // Spec is the newest specification that the executor has seen.
 func (r *Executor) Spec() *engine.PipelineSpec { return r.pipe.Spec() }
 
-// Close returns the executor's memory to the budget.
-func (r *Executor) Close() { r.claim.resize(0) }
+// Close returns the executor's memory to the budgets.
+func (r *Executor) Close() {
+	r.claim.resize(0)
+	r.buffers.resize(0)
+}
 
 // Result is what came of a piece of work.
 type Result struct {
@@ -118,6 +123,17 @@ type Result struct {
 	RetryAt int64        // when to try again even without new messages; 0: there is no need
 	Resting bool         // new messages must wait until then too
 	Err     error        // ends the executor: *Failure, *MemoryShortage, *MissingTable, ErrPaused, or a temporary one
+}
+
+// Bytes is about the memory of what is to be written.
+func (r *Result) Bytes() (n int) {
+	if r.Step != nil {
+		n += r.Step.Size
+	}
+	if r.Letters != nil {
+		n += r.Letters.Size
+	}
+	return n
 }
 
 // Work does the next piece of work and gives the executor back by calling done. Then the worker rests for producers,
@@ -140,7 +156,9 @@ func (r *Executor) work(w *Worker) (result Result) {
 				"pipeline", r.pipe.Spec().Name, "panic", p, "stack", string(debug.Stack()))
 			result = Result{Err: failPipe("it hit a server bug; see the server's log")}
 		}
-		result.Err = r.reader.explain(result.Err)
+		if result.Err = r.reader.explain(result.Err); result.Err == nil {
+			r.keepOrDropBuffers()
+		}
 	}()
 	r.reader.Reader, r.reader.failed = w.readers[0], nil
 	r.retryAt = 0

@@ -117,3 +117,41 @@ func TestAnIdleJoinFreesItsBuffer(t *testing.T) {
 		}
 	}
 }
+
+// Many pipelines of one topic all have their first turn before any has its second.
+func TestPipelinesAtWorkShareTheMemoryForBuffers(t *testing.T) {
+	if !testkit.OwnProcess(t) {
+		return
+	}
+	const limit, pipelines = 1 << 20, 20
+	for _, messageBytes := range []int{200, 600_000} {
+		f := newStore(t, 1, "in")
+		f.env.BufferMemory = NewStateMemory(limit)
+		line := fmt.Sprintf(`{"n":1,"text":"%s"}`, strings.Repeat("x", messageBytes))
+		lines := slices.Repeat([]string{line}, 1+700_000/messageBytes)
+		f.produceTo("in", 0, lines...)
+		var all []*stepper
+		for i := range pipelines {
+			all = append(all, f.pipeline(fmt.Sprint("p", i),
+				`"query":{"source":{"topic":"in"},"filter":[{"field":"n","op":"eq","value":2}]}`, "in"))
+		}
+		before := liveBytes()
+		for _, s := range all {
+			for s.counts.Scanned == 0 {
+				testkit.Must(t, s.once().Err)
+			}
+		}
+		if held := liveBytes() - before; held > 2*limit {
+			t.Errorf("messages of %d bytes: %d bytes are held, the limit is %d", messageBytes, held, limit)
+		}
+		for _, s := range all {
+			if read := s.drain(); read != uint64(len(lines)) {
+				t.Errorf("%d of %d messages were read", read, len(lines))
+			}
+			s.Close()
+		}
+		if used, _ := f.env.BufferMemory.Use(); used != 0 {
+			t.Errorf("%d bytes are still reserved", used)
+		}
+	}
+}

@@ -39,6 +39,9 @@ func TestEveryMessageIsInOneRowOrOneDeadLetter(t *testing.T) {
 	} {
 		for seed := range uint64(testkit.BriefOrLong(6, 100)) {
 			f := newStore(t, 2, "l", "r", "dead")
+			if seed%2 == 1 { // nothing is kept from one turn to the next
+				f.env.BufferMemory = NewStateMemory(1)
+			}
 			f.env.StepBytesMax = 96 << 10 // for pending rows, and saves in pieces
 			d := &disturbance{
 				rng: rand.New(rand.NewPCG(seed, 0)), topics: c.topics, now: f.stopClock(), fates: map[string][]string{},

@@ -41,6 +41,8 @@ type pipeRow struct {
 	hasKey          bool
 }
 
+const pipeRowBytes = 40
+
 // begin starts a step.
 func (r *Executor) begin() {
 	if cap(r.arena) > pipeArenaKept {

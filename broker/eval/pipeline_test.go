@@ -31,7 +31,7 @@ func newStore(t *testing.T, partitions uint32, topics ...string) *store {
 	f := &store{t: t, env: Env{
 		Engine: engine.New(engine.Config{Shards: 1}), Logger: slog.Default(), StepBytesMax: 1 << 20,
 		Now: clock, Stamp: clock, VisibleBeforeMs: func() uint64 { return clock() + 1 },
-		StateMemory: NewStateMemory(0),
+		StateMemory: NewStateMemory(0), BufferMemory: NewStateMemory(0),
 	}}
 	for _, name := range append(topics, "out") {
 		f.commit(func(s *engine.Shard, b *record.Batch) (any, error) {
