@@ -72,7 +72,8 @@ func TestLargePagesTakeTurns(t *testing.T) {
 			start("other")
 			synctest.Wait()
 			if before == 0 || held.Load() == before || held.Load() > limit {
-				t.Errorf("%s: one remote's links hold %d bytes, and with another's %d of %d", name, before, held.Load(), limit)
+				t.Errorf("%s: one remote's links hold %d bytes, and with another's %d of %d",
+					name, before, held.Load(), limit)
 			}
 			close(written)
 			links.Wait()

@@ -44,7 +44,8 @@ func (c *testCluster) startSmall() map[*member]*counts {
 	all := make(map[*member]*counts)
 	for _, m := range c.members {
 		got := new(counts)
-		all[m], m.doubled, m.tail = got, 6, 1
+		all[m] = got
+		m.doubled, m.tail = 6, 1
 		m.opts = func(o *Options) {
 			o.Memory = 64 << 20
 			o.Apply = func(frames []Committed) {

@@ -51,9 +51,11 @@ func TestRecoveryCopiesWhatItHolds(t *testing.T) {
 
 // A follower that catches up writes its frames long before it knows that they are committed.
 func TestRecoveryHoldsLittleOfALongTail(t *testing.T) {
-	const frames, frameBytes, committed = 24, heldBytesMax / 16, 22
+	const frames, committed = 24, 22
+	const frameBytes = heldBytesMax / 16
 	o := aof.Options{
-		Dir: "/log", FS: aoftest.NewMemFS(1), SegmentBytes: 8 * frameBytes, FrameBytesMax: 2 * frameBytes, Unpaced: true,
+		Dir: "/log", FS: aoftest.NewMemFS(1), SegmentBytes: 8 * frameBytes, FrameBytesMax: 2 * frameBytes,
+		Unpaced: true,
 	}
 	var known uint64
 	o.Committed = func() uint64 { return known }

@@ -33,18 +33,19 @@ import (
 )
 
 const (
-	chunkBytes       = 2 << 20                         // of a blob before compression, unless one frame is larger
-	inlineBytes      = 128 << 10                       // new frames up to this size are part of their step, which saves a request
-	stepsMin         = 512                             // after a point, before their number is a reason for another
-	listedPerStep    = 32 << 20                        // bytes of the log; a larger one has larger points, and so more steps between them
-	pointBytesMin    = 256 << 20                       // of new frames, before their size is a reason for a point
-	joinBytesMin     = 64 << 20                        // of small blobs that any point may join
-	readAheadBytes   = 16 << 20                        // of chunks, unless two are larger
-	pointTries       = 5                               // in one round, if files leave the log during the upload
-	transfersMax     = 4                               // requests at the same time
-	transferBytesMax = (transfersMax + 1) * chunkBytes // of the chunks being put, and the next; a larger one goes alone
-	objectBytesMax   = 1 << 30                         // after decompression
-	keyBytesMin      = 32
+	chunkBytes     = 2 << 20   // of a blob before compression, unless one frame is larger
+	inlineBytes    = 128 << 10 // new frames up to this size are part of their step, which saves a request
+	stepsMin       = 512       // after a point, before their number is a reason for another
+	listedPerStep  = 32 << 20  // bytes of the log; a larger one has larger points, and so more steps between them
+	pointBytesMin  = 256 << 20 // of new frames, before their size is a reason for a point
+	joinBytesMin   = 64 << 20  // of small blobs that any point may join
+	readAheadBytes = 16 << 20  // of chunks, unless two are larger
+	pointTries     = 5         // in one round, if files leave the log during the upload
+	transfersMax   = 4         // requests at the same time
+	objectBytesMax = 1 << 30   // after decompression
+	keyBytesMin    = 32
+
+	transferBytesMax = (transfersMax + 1) * chunkBytes // being put or sealed; a larger chunk goes alone
 
 	roundsPerStoreCheck     = 10        // while there are new frames
 	idleStoreCheckInterval  = time.Hour // otherwise

@@ -46,7 +46,8 @@ func main() {
 	flag.IntVar(&o.memoryMiB, "memory", 256, "`MiB` of each node's control group")
 	flag.Parse()
 	if flag.NArg() != 1 || o.perBatch < 1 {
-		fmt.Fprintln(os.Stderr, "usage: catchup [-small N] [-per-batch N] [-large N] [-large-bytes N] [-memory MiB] BINARY")
+		fmt.Fprintln(os.Stderr,
+			"usage: catchup [-small N] [-per-batch N] [-large N] [-large-bytes N] [-memory MiB] BINARY")
 		os.Exit(2)
 	}
 	if err := runInGroups(os.Stdout, flag.Arg(0), o); err != nil {
