@@ -122,9 +122,19 @@ var errBatchTooLarge = problem.TooLarge.With(
 // batchFor returns the open batch with space for size more bytes, and opens one if need be. On a full disk the log has
 // space for small commands only, so each write names the shortage from which on it is refused.
 func (bs *batcher) batchFor(refuseAt aof.Shortage, size int) (*pendingBatch, error) {
-	if size > bs.loop.broker.options.FrameBytesMax-batchOverheadMax {
+	spare := bs.loop.broker.options.FrameBytesMax - batchOverheadMax - size
+	if spare < 0 {
 		return nil, errBatchTooLarge
 	}
+	splits := min(record.SplitBytesFor(size), spare)
+	p, err := bs.findBatch(refuseAt, size+splits)
+	if err == nil {
+		p.batch.AllowSplits(splits)
+	}
+	return p, err
+}
+
+func (bs *batcher) findBatch(refuseAt aof.Shortage, size int) (*pendingBatch, error) {
 	if bs.failed != nil { // even if one is open: the batches that it builds on may have failed
 		return nil, problem.StorageFailed
 	}

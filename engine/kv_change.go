@@ -198,6 +198,7 @@ func (k *kvBucket) change(b *record.Batch, r *record.Record, h dedupe.Hash, head
 	le.PutUint64(kv.head[9:], head.expiry)
 	r.TimeMs = b.TimeMs
 	r.HasKey, r.Headers = true, kv.head[:]
+	b.KeepSmall(k.stream, r)
 	b.AppendRecord(k.stream, k.assigned, r)
 	c := kvPendingChange{offset: k.assigned, removed: head.cas}
 	c.kvState = kvState{cas: head.cas, expiry: head.expiry, live: head.op == kvPut, batch: b}

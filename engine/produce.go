@@ -52,6 +52,7 @@ func (s *Shard) Produce(b *record.Batch, p *Partition, r *record.Record, opt Pro
 		if err := opt.check(p); err != nil {
 			return Append{}, err
 		}
+		b.KeepSmall(p.stream, r)
 		b.AppendRecord(p.stream, p.assigned, r)
 		p.assigned++
 		return Append{Offset: p.assigned - 1, Count: 1, Bytes: payload(r)}, nil
@@ -85,6 +86,8 @@ type BatchProduce struct {
 	whole bool   // see ProduceOptions.OneSection
 	hash  dedupe.Hash
 	nowMs uint64 // of a rocket topic
+
+	delayed bool // a record so far has a time of delivery
 }
 
 // BeginProduce starts a produce of exactly count records under one idempotency key, if has is set. Where the key
@@ -134,12 +137,20 @@ func (m *BatchProduce) Add(r *record.Record) {
 	if m.batch == nil {
 		m.p.rocket.add(m.p, &c, m.nowMs)
 	} else {
-		m.batch.KeepSection = m.whole && m.p.assigned > m.first
+		if m.maySplit() {
+			m.batch.KeepSmall(m.p.stream, &c)
+		}
 		m.batch.AppendRecord(m.p.stream, m.p.assigned, &c)
-		m.batch.KeepSection = false
 	}
 	m.p.assigned++
 	m.bytes += payload(r)
+	m.delayed = m.delayed || r.DeliverAtMs != 0
+}
+
+// maySplit reports whether the next record may begin a section. An idempotency key that covers several prevents going
+// back to the last release, so only a large batch with delays of its own does that.
+func (m *BatchProduce) maySplit() bool {
+	return m.idem == nil || m.p.assigned == m.first || (m.delayed && m.bytes > record.SmallSectionBytes && !m.whole)
 }
 
 func payload(r *record.Record) uint64 { return uint64(len(r.Key) + len(r.Value)) }

@@ -202,8 +202,9 @@ func (st *Streams) log(b *record.Batch, c *streamChange, w *StreamWrite) *Durabl
 		panic("bug: a change of a stream that does not follow from the state")
 	}
 	st.head = c.appendHead(st.head[:0])
-	b.AppendRecord(StreamLog, st.assigned,
-		&record.Record{TimeMs: c.timeMs, HasKey: true, Key: c.path, Headers: st.head, Value: c.data})
+	r := record.Record{TimeMs: c.timeMs, HasKey: true, Key: c.path, Headers: st.head, Value: c.data}
+	b.KeepSmall(StreamLog, &r)
+	b.AppendRecord(StreamLog, st.assigned, &r)
 	st.assigned++
 	return s
 }

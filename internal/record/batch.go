@@ -31,8 +31,6 @@ type Batch struct {
 	// KindBatch.
 	Term uint64
 	Kind Kind
-	// KeepSection is set by the owner while it appends records that must not be divided into small sections.
-	KeepSection bool
 
 	flags    uint8  // of a loaded frame
 	group    uint16 // of a loaded frame
@@ -43,6 +41,8 @@ type Batch struct {
 	open     int // where the open records section starts, 0 if none
 	stream   Stream
 	next     uint64 // the offset that would continue the open section
+
+	splitsLeft int // see AllowSplits
 }
 
 // batchBytesInitial is what a new batch can hold before it grows.
@@ -65,6 +65,7 @@ func (b *Batch) Reset(keepBytes int) {
 	b.TimeMs = 0
 	b.sections = 0
 	b.saved = 0
+	b.splitsLeft = 0
 	b.open = 0
 	b.Term = 0
 	b.Kind = 0
@@ -149,9 +150,9 @@ func (b *Batch) Fits(extra, max int) bool {
 }
 
 // AppendRecord adds r as the message at offset of s. It continues the section before it when
-// that is the same partition's, the offset follows and the section may grow, else it opens a new one.
+// that is the same partition's and the offset follows, else it opens a new one.
 func (b *Batch) AppendRecord(s Stream, offset uint64, r *Record) {
-	if b.open == 0 || b.stream != s || b.next != offset || b.mustStaySmall(r) {
+	if b.open == 0 || b.stream != s || b.next != offset {
 		b.open = b.beginSection(SectionRecords, s, offset, 0)
 		b.stream = s
 	}
@@ -172,10 +173,23 @@ func (b *Batch) AppendRecord(s Stream, offset uint64, r *Record) {
 	le.PutUint32(h, uint32(len(b.buf)-b.open))
 }
 
-// mustStaySmall reports whether r would make the open section too large for records that are read one at a time.
-func (b *Batch) mustStaySmall(r *Record) bool {
-	return isReadSingly(b.stream, b.buf[b.open+5]) && !b.KeepSection && len(b.buf)-b.open+r.Size() > SmallSectionBytes
+// KeepSmall has r begin a new section, if it would make one of records that are read one at a time too large.
+func (b *Batch) KeepSmall(s Stream, r *Record) {
+	if b.open != 0 && b.stream == s && isReadSingly(s, b.buf[b.open+5]) && b.splitsLeft > 0 &&
+		len(b.buf)-b.open+r.Size() > SmallSectionBytes {
+		b.open = 0
+		b.splitsLeft--
+	}
 }
+
+// AllowSplits lets KeepSmall add so many bytes of sections' headers, besides the one that Fits counts. Without room for
+// them the sections stay large, so no caller has to know what they take.
+func (b *Batch) AllowSplits(bytes int) { b.splitsLeft = 1 + bytes/splitBytes }
+
+// SplitBytesFor is the most that KeepSmall adds to so many bytes of records: two neighbours exceed a small section.
+func SplitBytesFor(size int) int { return size / (SmallSectionBytes / 2) * splitBytes }
+
+const splitBytes = SectionHeaderBytes + align
 
 // AppendCommand adds a command section with the given body (copied).
 func (b *Batch) AppendCommand(t SectionType, s Stream, base uint64, body []byte) {
