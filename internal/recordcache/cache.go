@@ -3,6 +3,7 @@ package recordcache
 import (
 	"encoding/binary"
 	"hash/crc32"
+	"math"
 	"runtime"
 	"slices"
 	"sync"
@@ -71,6 +72,8 @@ type queue struct {
 	hasOpen bool
 }
 
+func (q *queue) push(id uint32, chunk []byte) { q.ids, q.bytes = append(q.ids, id), q.bytes+cap(chunk) }
+
 // Stats returns the figures of this moment.
 func (c *Cache) Stats() Stats {
 	c.mu.Lock()
@@ -130,20 +133,25 @@ func split(entry []byte) (name, data []byte, size int) {
 
 // put adds a copy of data, unless making room would take long, because all entries are popular.
 func (c *Cache) put(s record.Stream, offset uint64, data []byte, wanted bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	flags := byte(0)
 	if wanted {
 		flags = wasRead
 	}
-	if c.find(s, offset) != nil {
-		return
-	}
-	if !c.isOver() {
+	c.mu.Lock()
+	if !c.isOver() && c.find(s, offset) == nil {
 		c.add(&c.trial, flags, c.name, data)
 	}
-	for steps := len(data)/ownChunkBytes + spareSteps; steps > 0 && c.isOver(); steps-- {
-		c.evict()
+	over := c.isOver()
+	c.mu.Unlock()
+	if over {
+		c.shrink(len(data)/ownChunkBytes + spareSteps)
+	}
+}
+
+// shrink evicts up to so many chunks. The loops need the lock for every read, so they get it in between.
+func (c *Cache) shrink(steps int) {
+	for ; steps > 0 && c.evictIfOver(); steps-- {
+		runtime.Gosched()
 	}
 }
 
@@ -188,7 +196,7 @@ func (c *Cache) chunkFor(q *queue, size int) (id uint32) {
 		q.open, q.hasOpen = id, true
 	}
 	c.chunks[id] = slices.Grow([]byte(nil), size) // whose capacity is all that was allocated
-	q.ids, q.bytes = append(q.ids, id), q.bytes+cap(c.chunks[id])
+	q.push(id, c.chunks[id])
 	return id
 }
 
@@ -211,6 +219,10 @@ func (c *Cache) evict() {
 		sum := crc32.Checksum(name, castagnoli)
 		switch place, ok := c.index[sum]; {
 		case !ok || place != id<<chunkBits|uint32(at): // another name has taken its checksum
+		case chunk[at]&wasRead != 0 && size == len(chunk) && size >= ownChunkBytes: // too large to copy under the lock
+			chunk[at] &^= wasRead
+			c.main.push(id, chunk)
+			return
 		case chunk[at]&wasRead != 0:
 			c.add(&c.main, 0, name, data)
 		default:
@@ -237,9 +249,7 @@ func (c *Cache) clear() {
 // check follows a limit that has fallen, and empties a cache that nobody reads.
 func (c *Cache) check() {
 	c.trialBytes()
-	for c.evictIfOver() {
-		runtime.Gosched() // for those who wait for the lock
-	}
+	c.shrink(math.MaxInt)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.idleChecks++
