@@ -2943,7 +2943,7 @@ paths:
       description: |
         A missing key counts as 0. Another value gets 409 `not_an_integer`, and a sum beyond 64 signed bits gets 409 `overflow`.
         Neither changes anything. The request has no body. Watches see a `put`.
-      x-role: write
+      x-role: read+write
       parameters:
         - $ref: '#/components/parameters/namespace'
         - $ref: '#/components/parameters/kv_key'
