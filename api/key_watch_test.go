@@ -390,25 +390,74 @@ func TestASleepingStreamOfAPatternFollowsItsTopics(t *testing.T) {
 	})
 }
 
-func TestHeartbeatMovesTheIDOfASleepingStreamOfAPattern(t *testing.T) {
+// The stream is busy with one partition when its watch first looks, and then finds the other emptied by retention.
+func TestAStreamOfAPatternSleepsInAPartitionThatItFoundEmpty(t *testing.T) {
 	f := newFixture(t, "auto")
-	f.create(1)
-	s := f.follow(byPattern+"key=ann", wire.EventsType)
-	nextID := func() string {
-		f.broker.AdvanceTimers(patternIDEvery)
-		for {
-			line, err := s.r.ReadString('\n')
-			testkit.Must(t, err)
-			if id := eventID.FindStringSubmatch(line); id != nil {
-				return id[1]
-			}
-		}
+	f.create(2)
+	deleteBefore := func(offset int) {
+		f.expect(200, "POST", "/broker/delete-before",
+			fmt.Sprintf(`{"topic":"t","partition":1,"before_offset":%d}`, offset))
 	}
-	nextID()
-	f.putOthers(0, 3)
+	f.putKeyed(0, "ann", "old")
+	f.putOthers(1, 3)
+	deleteBefore(3)
+	f.log.Set(func(m *memLog) { m.Cold = true })
+	var s *live
+	free := f.holdNextRead(func() { s = f.follow(byPattern+"offset=earliest&key=ann", wire.LinesType) })
 	f.awaitScans()
-	f.eachStream(func(s *eventStream) { s.heartbeat(s.conn.loop) })
-	if id := nextID(); !strings.HasPrefix(id, fmt.Sprint(f.broker.Applied(), "-")) {
-		t.Errorf("%s does not cover the last frame", id)
+	free()
+	s.values("old")
+
+	f.putOthers(1, 3)
+	f.awaitScans()
+	deleteBefore(6)
+	f.putKeyed(1, "ann", "new")
+	s.values("new")
+}
+
+func TestHeartbeatMovesTheIDOfASleepingStreamOfAPattern(t *testing.T) {
+	for name, meanwhile := range map[string]func(*fixture){
+		"asleep": func(*fixture) {},
+		"woken without a message": func(f *fixture) {
+			f.expect(200, "POST", "/broker/topics/t/partitions", `{"partitions":2}`)
+			f.broker.AdvanceTimers(time.Second)
+			f.awaitLoops()
+		},
+	} {
+		subtest(t, name, func(t *testing.T) {
+			f := newFixture(t, "auto")
+			f.create(1)
+			s := f.follow(byPattern+"key=ann", wire.EventsType)
+			nextID := func() string {
+				f.broker.AdvanceTimers(patternIDEvery)
+				for {
+					line, err := s.r.ReadString('\n')
+					testkit.Must(t, err)
+					if id := eventID.FindStringSubmatch(line); id != nil {
+						return id[1]
+					}
+				}
+			}
+			beginsID := func() (begun bool) {
+				f.eachStream(func(s *eventStream) {
+					s.heartbeat(s.conn.loop)
+					begun = s.source.(*patternSubscriber).idBegun
+				})
+				return begun
+			}
+			nextID()
+			f.putOthers(0, 3)
+			f.awaitScans()
+			meanwhile(f)
+			if !beginsID() {
+				t.Fatal("the client keeps an id from before the messages, so retention would seem to take them from it")
+			}
+			if id := nextID(); !strings.HasPrefix(id, fmt.Sprint(f.broker.Applied(), "-")) {
+				t.Errorf("%s does not cover the last frame", id)
+			}
+			if beginsID() {
+				t.Error("an idle stream goes on making ids")
+			}
+		})
 	}
 }

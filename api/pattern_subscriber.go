@@ -38,6 +38,7 @@ type patternSubscriber struct {
 	idTimer broker.Timer
 	idBegun bool   // the next id is on its way
 	moved   bool   // something was sent that this id may not cover
+	skipped bool   // the same for messages of other keys, which can wait for a heartbeat
 	nextID  []byte // is sent once no partition owes messages
 	owing   int
 }
@@ -183,11 +184,12 @@ func (sub *patternSubscriber) notifyOfKeys(topic []*tailedPartition) {
 
 // skip passes the messages of other keys, and reports whether none of the stream's own is known to follow. No chunk of
 // at may be in the making.
-func (at *tailedPartition) skip() (done bool) {
+func (sub *patternSubscriber) skip(at *tailedPartition) (done bool) {
 	if at.keys == nil || at.searches {
 		return false
 	}
 	first, end := at.keys.Unread(at.Stream().Partition, at.next)
+	sub.skipped = sub.skipped || first > at.next
 	at.fromFloor, at.next = at.fromFloor && first == at.next, first
 	return first >= end
 }
@@ -199,12 +201,10 @@ func (sub *patternSubscriber) skippedTo(*loop) []byte {
 	}
 	for _, topic := range sub.topics {
 		for _, at := range topic {
-			before := at.next
-			at.skip()
-			sub.moved = sub.moved || at.next > before
+			sub.skip(at)
 		}
 	}
-	if sub.moved {
+	if sub.skipped {
 		sub.noteMove()
 	}
 	return nil
@@ -289,10 +289,10 @@ func (sub *patternSubscriber) serve(at *tailedPartition) {
 		sub.dropDeleted(stream.Topic)
 		return
 	}
-	sleeps := at.skip() && at.owed <= at.next
-	if at.fromFloor {
+	if at.fromFloor { // first, because only skip tells the watch how far the stream has come
 		at.next = at.Floor()
 	}
+	sleeps := sub.skip(at) && at.owed <= at.next
 	switch err := sub.follow(t); {
 	case err != nil:
 		sub.stream.fail(err)
@@ -405,7 +405,7 @@ func (sub *patternSubscriber) moveTo(at *tailedPartition, next uint64) {
 func (sub *patternSubscriber) dropDeleted(topic uint32) {
 	var lost []problem.Reset
 	for n, at := range sub.topics[topic] {
-		at.skip()
+		sub.skip(at)
 		if end := min(at.Next(), at.end); at.next < end {
 			lost = append(lost, problem.Reset{
 				Topic: at.topic, Partition: uint32(n), Reason: problem.ReasonDeleted, From: at.next, To: end,
@@ -437,7 +437,7 @@ func (sub *patternSubscriber) noteMove() {
 	if !sub.idBegun && sub.stream.sse && !sub.stream.over {
 		sub.idBegun = true
 		l.broker.SetTimer(&sub.idTimer, l.net.Now()+int64(patternIDEvery), func(int64) {
-			sub.moved = false
+			sub.moved, sub.skipped = false, false
 			l.broker.Watermark(sub.prepareID)
 		})
 	}
