@@ -119,6 +119,26 @@ func TestASleepingLinkLosesNothingWithOtherKeys(t *testing.T) {
 	}
 }
 
+// The next request has a new watch, which cannot know that the link had no use for what retention takes meanwhile.
+func TestAFullPageStillPassesWhatALinkHasSleptThrough(t *testing.T) {
+	f, offsets := newCountingFixture(t)
+	q := f.startPulling()
+	q.Bytes = 1
+	page := f.sleep(q, "ann")
+	offsets.Store(0)
+	f.putOthers(1, 3)
+	waitFor(t, "the scan", func() bool { return offsets.Load() >= 3 })
+	f.awaitLoops()
+	f.expect(200, "POST", "/broker/topics/t/produce-ndjson?key=ann&partition=0", "1\n2\n")
+	pg := page()
+
+	q.KeyPrefix, q.Bytes = "ann", mib
+	want := f.pull(q, 0)().Parts[1]
+	if !pg.More || len(pg.Parts) != 2 || pg.Parts[0].Count != 1 || pg.Parts[1] != want {
+		t.Errorf("the page has %+v, want one message and then %+v", pg.Parts, want)
+	}
+}
+
 func TestASleepingLinkStillChecksItsPosition(t *testing.T) {
 	f := newFixture(t, "auto")
 	q := f.startPulling()

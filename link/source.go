@@ -201,7 +201,7 @@ func (s *scan) readPartitions(r broker.Reader) (err error) {
 		switch at, end := s.at[part.Partition], s.page.Ranges[part.Partition].Next; {
 		case at.Next > end:
 			err = s.diverge(r, part.Partition, true)
-		case s.checkAll || (at.Next < end && !s.page.More):
+		case s.checkAll || (at.Next < end && !s.page.More) || s.isUnwanted(part.Partition, at.Next):
 			if err = s.passUnwanted(r, &part); err == nil && !slices.Contains(s.page.Diverged, part.Partition) {
 				err = s.read(r, &part, end)
 			}
@@ -346,8 +346,10 @@ func (s *scan) take(part *Part, offset uint64, m *record.Record) bool {
 		}
 		return true
 	}
-	if pg.More = pg.More || (pg.Bytes > 0 && pg.Bytes+m.Size() > s.Bytes) || s.scanned > scanBytesMax; pg.More {
-		return false
+	if !s.isUnwanted(part.Partition, offset) {
+		if pg.More = pg.More || (pg.Bytes > 0 && pg.Bytes+m.Size() > s.Bytes) || s.scanned > scanBytesMax; pg.More {
+			return false
+		}
 	}
 	s.last = m.AppendTo(s.last[:0])
 	at.Next, s.scanned = offset+1, s.scanned+len(s.last)

@@ -97,11 +97,17 @@ func (w *keyWait) stop() {
 	}
 }
 
+// isUnwanted reports that the read has slept through a message. Even a full page passes those: the next request knows
+// nothing of them, and would count them as lost once retention has taken them.
+func (s *scan) isUnwanted(n uint32, offset uint64) bool {
+	return s.unwanted != nil && offset < s.unwanted[n]
+}
+
 // passUnwanted checks a position as any read does, and moves it to the last of the unwanted messages. Reading that one
 // gives the next position its sum.
 func (s *scan) passUnwanted(r broker.Reader, part *Part) error {
 	n := part.Partition
-	if s.unwanted == nil || s.unwanted[n] <= s.at[n].Next {
+	if !s.isUnwanted(n, s.at[n].Next) {
 		return nil
 	}
 	earliest, diverged := s.page.Ranges[n].Earliest, len(s.page.Diverged)
