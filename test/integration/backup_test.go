@@ -3,9 +3,12 @@ package integration
 import (
 	"encoding/json"
 	"fmt"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"ayder/aof"
+	"ayder/aof/aoftest"
 	"ayder/backup"
 	"ayder/cmd/ayder/cli/clitest"
 	"ayder/server/servertest"
@@ -37,5 +40,30 @@ func TestBackupWhileSpaceComesBack(t *testing.T) {
 	}
 	if found, err := backup.Verify(aof.OS(), dest); err != nil || !found.OK() {
 		t.Errorf("%+v, %v", found, err)
+	}
+}
+
+func TestBackupsLeaveOutTheScratchFileOfCompaction(t *testing.T) {
+	t.Parallel()
+	s := servertest.New(t, servertest.Options{})
+	addMessages(t, s, 0, 2)
+	s.Start()
+	scratch := filepath.Join(servertest.Dir, "compaction.tmp")
+	testkit.Must(t, aof.WriteAtomically(s.Disk(), scratch, []byte("hashes")))
+	online := t.TempDir()
+	clitest.Must(t, s.Addr, "", "backup", online)
+	if found, err := backup.Verify(aof.OS(), online); err != nil || !found.OK() {
+		t.Errorf("%+v, %v", found, err)
+	}
+	testkit.Must(t, s.Kill())
+	offline := aoftest.NewMemFS(1)
+	copyLog(t, s.Disk().Clone(), offline)
+	names, err := aof.OS().List(online)
+	testkit.Must(t, err)
+	if all := fmt.Sprint(names, offline.Paths()); strings.Contains(all, "compaction") {
+		t.Error(all)
+	}
+	if copied, left := messagesCopied(t, offline), messagesIn(t, s.Disk()); copied != 2 || left != 2 {
+		t.Errorf("the backup has %d messages, and the directory %d", copied, left)
 	}
 }
