@@ -43,13 +43,20 @@ type Capture struct {
 type captured struct {
 	stream                  record.Stream
 	asOf, floor, next, size uint64
-	groups                  []capturedGroup
-	keys                    dedupe.Snapshot
 	index                   *sparseIndex
-	queues                  []QueueState
-	producers               *producerTable
-	writers                 WriterList
+	*capturedUse
 }
+
+// capturedUse is what a partition that only has messages lacks. All those share noUse, which halves their copies.
+type capturedUse struct {
+	groups    []capturedGroup
+	keys      dedupe.Snapshot
+	queues    []QueueState
+	producers *producerTable
+	writers   WriterList
+}
+
+var noUse capturedUse
 
 type capturedGroup struct {
 	name, metadata string
@@ -167,6 +174,18 @@ func (p *Partition) capture() captured {
 		c.next = p.rocket.ranges << rangeBits
 		c.size = 0
 	}
+	if p.index != nil {
+		c.index = new(p.index.capture())
+	}
+	c.capturedUse = &noUse
+	if use := p.captureUse(); len(use.groups)+use.keys.Len()+len(use.queues)+len(use.writers.chunks) > 0 ||
+		use.producers != nil {
+		c.capturedUse = new(use)
+	}
+	return c
+}
+
+func (p *Partition) captureUse() (c capturedUse) {
 	c.groups = make([]capturedGroup, 0, len(p.groups))
 	for name, g := range p.groups {
 		if g.applied {
@@ -174,9 +193,6 @@ func (p *Partition) capture() captured {
 		}
 	}
 	c.keys = p.owner.keys.windows.Snapshot(&p.window)
-	if p.index != nil {
-		c.index = new(p.index.capture())
-	}
 	c.writers = p.Writers()
 	if p.producers != nil {
 		p.producers.shared = true

@@ -160,7 +160,7 @@ func TestDamagedCheckpointsAreErrors(t *testing.T) {
 func part(edit func(p *captured, topic *Topic)) []byte {
 	topic := &Topic{id: 1, created: 5, spec: TopicSpec{Name: "t", Partitions: 2}}
 	p := captured{stream: record.Stream{Topic: 1, Partition: 1}, asOf: 9, floor: 0, next: 10, size: 1000}
-	p.groups = []capturedGroup{{"g", "", 4}, {"h", "", 10}}
+	p.capturedUse = &capturedUse{groups: []capturedGroup{{"g", "", 4}, {"h", "", 10}}}
 	var keys dedupe.Window
 	keys.Put(dedupe.Entry{First: 0, TimeMs: 100, Count: 2}, 1000, 2)
 	keys.Put(dedupe.Entry{First: 8, TimeMs: 100, Count: 2}, 1000, 2)

@@ -44,7 +44,7 @@ const (
 
 // partitionUseBytes is what a partition takes besides once it has messages: its rows in the log's index, and its copy
 // during a checkpoint. That counts from the start, because no produce is refused for it.
-const partitionUseBytes = 450
+const partitionUseBytes = 650
 
 // TopicBytes is for topics and their partitions, with their sparse indexes, tier rules and manifests.
 func (e *Engine) TopicBytes() int64 {

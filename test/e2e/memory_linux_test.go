@@ -395,7 +395,29 @@ func pipelined(t *testing.T, c *testkit.Client, method, target, body string, fir
 	return refused
 }
 
-const hoardStep = 200 // requests at once
+const hoardStep = 500 // requests at once
+
+// crowd is many connections, because each has only one change of a topic or a stream in flight.
+type crowd [50]*testkit.Client
+
+func connectCrowd(t *testing.T, s *proc.Server) (all crowd) {
+	for i := range all {
+		all[i] = s.Connect(t)
+	}
+	return all
+}
+
+// step is pipelined for hoardStep requests.
+func (all crowd) step(t *testing.T, method, target, body string, first int) *testkit.Response {
+	const each = hoardStep / len(all)
+	var refused [len(all)]*testkit.Response
+	var wg sync.WaitGroup
+	for i, c := range all {
+		wg.Go(func() { refused[i] = pipelined(t, c, method, target, body, first+i*each, first+(i+1)*each) })
+	}
+	wg.Wait()
+	return cmp.Or(refused[:]...)
+}
 
 // fill returns about how many of the hoard's things there are at the first refusal.
 func (h hoard) fill(t *testing.T, s *proc.Server) (n int) {
@@ -406,8 +428,8 @@ func (h hoard) fill(t *testing.T, s *proc.Server) (n int) {
 	if refused := pipelined(t, c, "POST", "/broker/topics", topic, 0, h.setUp); refused != nil {
 		t.Fatal(refused)
 	}
-	for ; ; n += hoardStep {
-		switch refused := pipelined(t, c, h.method, h.target, h.body, n, n+hoardStep); {
+	for all := connectCrowd(t, s); ; n += hoardStep {
+		switch refused := all.step(t, h.method, h.target, h.body, n); {
 		case refused == nil:
 		case refused.Status == 507 && refused.ErrorCode() == "memory_full":
 			return n
@@ -480,9 +502,9 @@ func TestSmallMemoryRefusesWhatDoesNotFit(t *testing.T) {
 	for _, h := range hoards {
 		t.Run(h.name, func(t *testing.T) {
 			s, n := h.outlast(t, 128*mib, 0)
-			c := s.Connect(t)
+			all := connectCrowd(t, s)
 			for i := 0; i < cmp.Or(h.setUp, n)/2; i += hoardStep {
-				if refused := pipelined(t, c, "DELETE", cmp.Or(h.undo, h.target), "", i, i+hoardStep); refused != nil {
+				if refused := all.step(t, "DELETE", cmp.Or(h.undo, h.target), "", i); refused != nil {
 					t.Fatal(refused)
 				}
 			}
@@ -490,7 +512,7 @@ func TestSmallMemoryRefusesWhatDoesNotFit(t *testing.T) {
 				const topicThatIsLeft = 999
 				next := (n/1000+1)*1000 + topicThatIsLeft
 				return gaugeOf(t, s.Addr, "ayder_memory_full") == 0 &&
-					pipelined(t, c, h.method, h.target, h.body, next, next+1) == nil
+					pipelined(t, all[0], h.method, h.target, h.body, next, next+1) == nil
 			})
 			mustHaveSurvived(t, s, 128*mib)
 		})
@@ -528,7 +550,7 @@ func TestSmallMemoryHoldsSeveralKinds(t *testing.T) {
 	testkit.LongOnly(t)
 	s := proc.Run(t, inGroup(t, proc.Options{}, 128*mib))
 	z := sized{t, s, s.Connect(t)}
-	z.each(300_000, "POST", "/broker/topics/t/produce?idempotency_key=%d", "v")
+	z.each(300_000, "POST", "/broker/topics/keyed/produce?idempotency_key=%d", "v")
 	z.jobs(200_000)
 	h := hoard{name: "keys", method: "PUT", target: "/kv/ns/%x"}
 	n := h.fill(t, s)

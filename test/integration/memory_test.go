@@ -72,7 +72,7 @@ func TestFullMemoryNamesWhatHoldsIt(t *testing.T) {
 	c := s.Connect(t)
 	c.MustDo(t, "POST", "/broker/topics", `{"name":"wide","partitions":1000}`)
 	s.SetMemoryFull(true)
-	want := []string{"0.6 MiB for topics and partitions", "delete topics, and give new ones fewer partitions"}
+	want := []string{"0.8 MiB for topics and partitions", "delete topics, and give new ones fewer partitions"}
 	refusal, err := c.Do("PUT", "/kv/ns/new", []byte("1"))
 	if !isMemoryFull(refusal, err) {
 		t.Fatal(&refusal, err)
@@ -83,7 +83,7 @@ func TestFullMemoryNamesWhatHoldsIt(t *testing.T) {
 		}
 	}
 	clitest.AwaitStatus(t, s.Addr, 1, want...)
-	const series = `ayder_memory_held_bytes{kind="topics"} 6`
+	const series = `ayder_memory_held_bytes{kind="topics"} 8`
 	if r := c.MustDo(t, "GET", "/metrics?totals=1", ""); !bytes.Contains(r.Body, []byte(series)) {
 		t.Errorf("no %s in\n%s", series, r.Body)
 	}
