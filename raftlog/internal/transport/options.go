@@ -86,8 +86,8 @@ type Options struct {
 	CommitDelay time.Duration
 	// IdleInterval is raft's CommitTimeout. Without new entries, it gives a pipeline a request in one to two of these.
 	IdleInterval time.Duration
-	// AppendData appends the data of a command that raft has passed without any. If l has no term, it sets that and the
-	// type. It may block for the disk. Nil: requests are sent as they are.
+	// AppendData appends the data of an entry that raft has passed without any. If l has no term, it sets that and the
+	// type. It is called again for a repeated request, and may block for the disk. Nil: requests are sent as they are.
 	AppendData func(b []byte, l *raft.Log) ([]byte, error)
 	// Entry reads an entry of this node's log, as raft.LogStore does, if it has all that follow. Nil: a peer that raft
 	// offers a snapshot is always sent it.

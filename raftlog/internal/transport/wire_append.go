@@ -107,7 +107,7 @@ func setCommit(message []byte, commit uint64) {
 func encodeEntry(b []byte, l *raft.Log, source dataSource) (_ []byte, err error) {
 	start := len(b)
 	b = append(b, make([]byte, entryHeadBytes)...)
-	if source == nil || l.Type != raft.LogCommand || len(l.Data) > 0 {
+	if source == nil || len(l.Data) > 0 { // not by its type, which an earlier try may have set without the data
 		b = append(b, l.Data...)
 	} else if b, err = source(b, l); err != nil {
 		return b, err

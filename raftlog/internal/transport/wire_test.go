@@ -85,6 +85,36 @@ func TestAppendRoundTrip(t *testing.T) {
 	}
 }
 
+// A request is encoded again when its connection breaks. By then the source has given its entries their true types.
+func TestARepeatedRequestHasTheSameEntries(t *testing.T) {
+	stored := map[uint64]raft.Log{
+		1: {Index: 1, Term: 1, Type: raft.LogConfiguration, Data: []byte("members")},
+		2: {Index: 2, Term: 2, Type: raft.LogNoop},
+		3: {Index: 3, Term: 2, Type: raft.LogCommand, Data: []byte("frame")},
+	}
+	source := func(b []byte, l *raft.Log) ([]byte, error) {
+		found := stored[l.Index]
+		l.Term, l.Type = found.Term, found.Type
+		return append(b, found.Data...), nil
+	}
+	request := &raft.AppendEntriesRequest{Term: 2, Entries: []*raft.Log{{Index: 1}, {Index: 2}, {Index: 3}}}
+	for try := range 2 {
+		message, err := encodeAppend(nil, request, source)
+		testkit.Must(t, err)
+		_, f := opened(t, message)
+		got := new(raft.AppendEntriesRequest)
+		decodeAppend(f, got)
+		if len(got.Entries) != len(stored) {
+			t.Fatalf("try %d has %d entries", try, len(got.Entries))
+		}
+		for _, l := range got.Entries {
+			if want := stored[l.Index]; l.Term != want.Term || l.Type != want.Type || !bytes.Equal(l.Data, want.Data) {
+				t.Errorf("try %d sends %+v for %+v", try, *l, want)
+			}
+		}
+	}
+}
+
 // TestCommitIndexIsAnArgument: the caller decides what is said of the commit index.
 func TestCommitIndexIsAnArgument(t *testing.T) {
 	_, f := opened(t, appendMessage(nil, appendRequests()[kindAnnounce], 2))
