@@ -15,6 +15,7 @@ const (
 	cacheEntries          = 8192      // newest entries kept in memory as raft uses them
 	cacheBytes            = 32 << 20  // and their bytes
 	termRunsMax           = 64        // stretches of commands whose term is remembered
+	unreadableMax         = 32        // entries that are remembered to be unreadable; each follower may lack another
 	applyBytesMax         = 1 << 20   // of frames, at which a call of Apply takes no further one
 	heldBytesMax          = 8 << 20   // of frames that a start keeps until they are known to be committed
 	loadedBytesKept       = 512 << 10 // memory of a batch that held another node's frame

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -39,10 +38,9 @@ type store struct {
 	// onlySent reports that raft can want an entry only to give it to the transport, which then finds out the rest.
 	onlySent func(index uint64) bool
 
-	backlog backlog
-	terms   commandTerms
-	// unreadable is an entry that the transport could not read. GetLog tries for itself, so that raft learns why.
-	unreadable atomic.Uint64
+	backlog    backlog
+	terms      commandTerms
+	unreadable unreadableEntries
 
 	stopped bool            // a call has failed, perhaps halfway: raft does not know where the log ends
 	batches []*record.Batch // of the call that is going on

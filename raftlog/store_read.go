@@ -20,7 +20,7 @@ func (s *store) GetLog(index uint64, l *raft.Log) error {
 		// an empty node is offered files at once: entries up to the gap would only take their space
 		return raft.ErrLogNotFound
 	}
-	if index != s.unreadable.Load() {
+	if !s.unreadable.has(index) {
 		if term, known := s.terms.of(index); known {
 			*l = raft.Log{Index: index, Term: term, Type: raft.LogCommand}
 			return nil
@@ -61,7 +61,7 @@ func (s *store) appendData(b []byte, l *raft.Log) ([]byte, error) {
 		b = append(b, make([]byte, record.FrameHeaderBytes)...)
 		h, payload, err := s.read(l.Index, b[len(b):]) // in place, if there is room
 		if err != nil {
-			s.unreadable.Store(l.Index)
+			s.unreadable.add(l.Index)
 			return b[:start], err
 		}
 		found.Term = h.Term
@@ -111,6 +111,6 @@ func (s *store) read(index uint64, buf []byte) (record.Header, []byte, error) {
 	case len(payload) == 0:
 		return h, nil, fmt.Errorf("entry %d: %w: raft's own frame is empty", index, aof.ErrDamaged)
 	}
-	s.unreadable.CompareAndSwap(index, 0)
+	s.unreadable.remove(index)
 	return h, payload, nil
 }
