@@ -74,17 +74,24 @@ func (s *store) appendData(b []byte, l *raft.Log) ([]byte, error) {
 		}
 	}
 	if l.Term != 0 && l.Term != found.Term {
-		return b[:start], fmt.Errorf("entry %d of term %d was replaced by another leader's", l.Index, l.Term)
+		return b[:start], replacedError(l.Index, l.Term)
 	}
 	l.Term, l.Type = found.Term, found.Type
 	return b, nil
 }
 
-// frame returns that of a committed command. Its payload stays valid.
-func (s *store) frame(l raft.Log) (record.Frame, error) {
+// frame returns that of a committed command. Its payload stays valid. Since raft has asked for the command, a leader
+// whose directory was rolled back may have replaced it: mayTruncate protects only what is applied.
+func (s *store) frame(l raft.Log) (f record.Frame, err error) {
+	term := l.Term
 	if len(l.Data) == 0 && !s.cache.get(l.Index, &l) {
-		h, payload, err := s.read(l.Index, nil)
-		return record.Frame{Header: h, Payload: payload}, err
+		if f.Header, f.Payload, err = s.read(l.Index, nil); err == nil && f.Term != term {
+			err = replacedError(l.Index, term)
+		}
+		return f, err
+	}
+	if l.Term != term {
+		return f, replacedError(l.Index, term)
 	}
 	h, err := record.ReadHeader(l.Data)
 	if err != nil {
@@ -92,6 +99,10 @@ func (s *store) frame(l raft.Log) (record.Frame, error) {
 	}
 	h.Index, h.Term = l.Index, l.Term
 	return record.Frame{Header: h, Payload: l.Data[record.FrameHeaderBytes:]}, nil
+}
+
+func replacedError(index, term uint64) error {
+	return fmt.Errorf("entry %d of term %d was replaced by another leader's", index, term)
 }
 
 // read is aof.Log.Entry with the errors that raft knows. The frame is a batch, or raft's own with a type.

@@ -65,3 +65,20 @@ func TestEveryFollowerBehindTheLogsFrontIsOfferedFiles(t *testing.T) {
 		}
 	}
 }
+
+// A leader whose directory was rolled back can replace entries that are committed here, but still wait to be applied.
+func TestAReplacedEntryIsNotAppliedInPlaceOfTheCommittedOne(t *testing.T) {
+	for name, later := range map[string]int{"from the cache": 0, "from the log": 1} {
+		s := leadersStore(t)
+		storeCommand(t, s, 1)
+		var committed raft.Log
+		testkit.Must(t, s.GetLog(storeCommand(t, s, 1), &committed))
+		testkit.Must(t, s.DeleteRange(committed.Index, committed.Index))
+		for range 1 + later {
+			storeCommand(t, s, 2)
+		}
+		if f, err := s.frame(committed); err == nil {
+			t.Errorf("%s: a frame of term %d is applied for an entry of term %d", name, f.Term, committed.Term)
+		}
+	}
+}
