@@ -27,17 +27,12 @@ type kvWatcher struct {
 	keys     *keywatch.Watch
 	bucket   uint32
 	ns       []byte
-	prefix   []byte         // with the namespace, as the stream has keys
-	next     uint64         // offset of the change to look at next
-	restored bool           // the client came with an id that is not of this log
-	seen     broker.History // that came with it
-	state    *kvState
-}
-
-// kvState is the snapshot being sent to a watcher, and the position reached in it.
-type kvState struct {
-	snapshot engine.KVSnapshot
-	from     []byte // the key to go on with
+	prefix   []byte           // with the namespace, as the stream has keys
+	next     uint64           // offset of the change to look at next
+	restored bool             // the client came with an id that is not of this log
+	seen     broker.History   // that came with it
+	moment   *engine.KVMoment // of a reset; only the bucket's loop touches this field
+	state    *engine.KVPage   // what is left to send of the moment's current page; nil: changes are sent
 }
 
 // watch begins a stream of changes.
@@ -143,6 +138,10 @@ func (w *kvWatcher) more(l *loop, s *eventStream) {
 	}
 	for s.ready() {
 		var end uint64
+		if w.state != nil && len(w.state.Keys) == 0 && w.state.From != nil {
+			w.fetchPage(l, w.state.From, false)
+			return
+		}
 		if w.state == nil {
 			if w.next, end = w.keys.Unread(w.bucket, w.next); w.next >= end {
 				return
@@ -162,7 +161,23 @@ func (w *kvWatcher) skippedTo(l *loop) []byte {
 }
 
 // gone forgets the stream.
-func (w *kvWatcher) gone(*loop) { w.keys.Stop() }
+func (w *kvWatcher) gone(l *loop) {
+	w.keys.Stop()
+	w.owner(l).net.Post(w.releaseMoment)
+}
+
+// owner is the loop that has the bucket.
+func (w *kvWatcher) owner(l *loop) *loop {
+	return l.server.loops[l.engine.ShardOf(engine.KVStream(w.bucket))]
+}
+
+// releaseMoment runs on the owner.
+func (w *kvWatcher) releaseMoment() {
+	if w.moment != nil {
+		w.moment.Release()
+		w.moment = nil
+	}
+}
 
 // sendChunk sends a chunk if its data is in memory, or has it built off the loop.
 func (w *kvWatcher) sendChunk(l *loop, end uint64) {
@@ -192,7 +207,7 @@ func (w *kvWatcher) take(l *loop, p *kvChunk, err error, write func([]byte)) {
 		return
 	case p.state != nil:
 		w.state = p.state
-		if p.done {
+		if p.state.From == nil && len(p.state.Keys) == 0 {
 			w.state, w.next = nil, p.next
 		}
 	case p.hole && p.next == w.next:
@@ -202,21 +217,21 @@ func (w *kvWatcher) take(l *loop, p *kvChunk, err error, write func([]byte)) {
 		w.next = p.next
 	}
 	if len(p.out) == 0 && p.memory.need > 0 && !w.stream.awaitMemory() {
-		w.sendLarge(l, p.large)
+		w.sendLarge(l)
 	}
 	write(p.out)
 }
 
 // sendLarge sends the next change, or the next key of the state, as a shared chunk.
-func (w *kvWatcher) sendLarge(l *loop, e engine.KVEntry) {
+func (w *kvWatcher) sendLarge(l *loop) {
 	key, state := sharedChunkKey{stream: engine.KVStream(w.bucket), offset: w.next}, w.state
 	if state != nil {
-		key.offset, key.style = e.Offset, "state"
+		key.offset, key.style = state.Keys[0].Offset, "state"
 	}
 	w.stream.share(key, func(shared *sharedChunk, r broker.Reader) (err error) {
 		p := kvChunk{w: w, next: key.offset, end: key.offset + 1}
 		if state != nil {
-			err = p.present(r, state.from, e)
+			err = p.present(r, state.Keys[0])
 		} else {
 			err = p.read(r, true)
 		}
@@ -227,7 +242,7 @@ func (w *kvWatcher) sendLarge(l *loop, e engine.KVEntry) {
 		case shared.err != nil:
 			w.stream.fail(problem.Damaged.With("%v", shared.err))
 		case state != nil:
-			w.state = &kvState{state.snapshot, append(state.from, 0)}
+			w.state = &engine.KVPage{Keys: state.Keys[1:], From: state.From, Next: state.Next}
 		case len(shared.text) == 0:
 			w.reset(l, resetCompacted)
 		default:
@@ -236,15 +251,32 @@ func (w *kvWatcher) sendLarge(l *loop, e engine.KVEntry) {
 	})
 }
 
-// reset begins to send the state: the loop that owns the bucket takes a snapshot.
+// reset begins to send the state.
 func (w *kvWatcher) reset(l *loop, reason string) {
 	w.stream.write(append(appendReset(nil, reason), '\n'))
+	w.fetchPage(l, w.prefix, true)
+}
+
+// fetchPage gets keys of the state from the owner. If the client was too slow for its moment, it starts over.
+func (w *kvWatcher) fetchPage(l *loop, from []byte, first bool) {
+	if w.stream.over { // nobody would release the moment
+		return
+	}
 	w.stream.busy = true
-	owner := l.server.loops[l.engine.ShardOf(engine.KVStream(w.bucket))]
+	owner := w.owner(l)
 	owner.net.Post(func() {
-		state := &kvState{snapshot: owner.broker.Shard().KV().Snapshot(w.bucket), from: w.prefix}
+		if first {
+			w.moment = owner.broker.Shard().KV().Moment(w.bucket)
+		}
+		keys, ok := w.moment.Page(w.prefix, from)
+		if keys.From == nil {
+			w.releaseMoment()
+		}
 		l.net.Post(func() {
-			w.state, w.stream.busy = state, false
+			w.state, w.stream.busy = &keys, false
+			if !ok {
+				w.reset(l, resetCompacted)
+			}
 			w.stream.resume()
 		})
 	})
@@ -259,9 +291,7 @@ type kvChunk struct {
 	end    uint64
 	hole   bool // the change at next is not there any more
 
-	state *kvState       // of the state, not of changes: where it goes on,
-	done  bool           // or it is complete, as of next
-	large engine.KVEntry // of the key that it goes on with
+	state *engine.KVPage // of the state, not of changes: what is left of the page
 }
 
 // fits reports whether there is memory for a key and value of that size.
@@ -336,27 +366,19 @@ func (w *kvWatcher) appendEvent(b []byte, c *engine.KVChange) []byte {
 
 // readState renders the next keys of the state. It leaves the watcher's state unchanged, and produces its successor.
 func (p *kvChunk) readState(r broker.Reader) (err error) {
-	w, s := p.w, p.w.state
-	p.state = &kvState{snapshot: s.snapshot}
-	p.done = true
-	p.next = s.snapshot.Next()
+	w, s := p.w, *p.w.state
+	p.state, p.next = &s, s.Next
 	now := w.stream.conn.loop.server.broker.NowMs()
-	s.snapshot.Ascend(s.from, func(full []byte, e engine.KVEntry) bool {
-		switch {
-		case !bytes.HasPrefix(full, w.prefix):
-			return false
-		case e.Expiry != 0 && e.Expiry <= now:
-			return true // its record comes, or has come
-		case !p.fits(len(full) + int(e.Size)):
-			p.state.from = bytes.Clone(full)
-			p.large = e
-			p.done = false
-			return false
+	for ; len(s.Keys) > 0 && err == nil; s.Keys = s.Keys[1:] {
+		switch k := s.Keys[0]; {
+		case k.Expiry != 0 && k.Expiry <= now: // its record comes, or has come
+		case !p.fits(len(k.Full) + int(k.Size)):
+			return nil
+		default:
+			err = p.present(r, k)
 		}
-		err = p.present(r, full, e)
-		return err == nil
-	})
-	if p.done && err == nil {
+	}
+	if s.From == nil && err == nil {
 		p.out = append(appendEventNumber(p.out, p.next), "\nevent: synced\ndata: {}\n\n"...)
 		p.out = appendResumeID(p.out, p.next, w.history())
 	}
@@ -364,7 +386,7 @@ func (p *kvChunk) readState(r broker.Reader) (err error) {
 }
 
 // present renders a key of the state. A missing value has since been overwritten, which the later changes will show.
-func (p *kvChunk) present(r broker.Reader, full []byte, e engine.KVEntry) error {
+func (p *kvChunk) present(r broker.Reader, e engine.KVPageKey) error {
 	_, err := r.Read(engine.KVStream(p.w.bucket), e.Offset, e.Offset+1, true, func(s record.Section) bool {
 		it := s.Records()
 		var m record.Record
@@ -372,7 +394,7 @@ func (p *kvChunk) present(r broker.Reader, full []byte, e engine.KVEntry) error 
 			return false
 		}
 		it.Skip(int(e.Offset - s.Base))
-		if !it.Read(&m) || !bytes.Equal(m.Key, full) {
+		if !it.Read(&m) || !bytes.Equal(m.Key, e.Full) {
 			return false
 		}
 		if c, ok := engine.ReadKVChange(&m); ok {

@@ -6,8 +6,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"runtime"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"ayder/api/wire"
@@ -229,4 +231,73 @@ func TestASleepingWatchIsResetIfADeletionIsReclaimedUnseen(t *testing.T) {
 	wantEvents(t, next, " reset =@0", " put ann=a@1", "2 synced =@0")
 	f.kv("DELETE", "ns/ann", "", 200)
 	wantEvents(t, next, "3 delete ann=@2")
+}
+
+// stallResets keeps watches from sending the values of their state, as clients that do not read would.
+func (f *fixture) stallResets() (free func()) {
+	release := make(chan struct{})
+	free = sync.OnceFunc(func() { close(release) })
+	f.t.Cleanup(free)
+	f.log.Set(func(m *memLog) { m.Cold, m.Gate = true, func() { <-release } })
+	return free
+}
+
+// beginReset starts a watch as the libraries do, and returns once the bucket's loop has fixed the state's moment.
+func (f *fixture) beginReset(query string) (next func() kvEvent) {
+	next = f.watch(query, "9223372036854775807")
+	if e := next(); e.name != "reset" {
+		f.t.Fatal(e)
+	}
+	f.onLoops(func(*loop) {})
+	return next
+}
+
+func TestStalledResetsKeepNoCopiesOfTheKeys(t *testing.T) {
+	if !testkit.OwnProcess(t) {
+		return
+	}
+	const keys, keyBytes = 480, 900
+	const watches = 12
+	f := newFixture(t, "auto")
+	putEvery := func(n int) {
+		for i := 0; i < keys; i += n {
+			f.kv("PUT", fmt.Sprintf("ns/%03d%s", i, strings.Repeat("k", keyBytes)), "v", 200)
+		}
+	}
+	heap := func() int {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int(m.HeapAlloc)
+	}
+	putEvery(1)
+	f.stallResets()
+	grown := 0
+	for range watches {
+		f.beginReset("ns?watch=1&prefix=000")
+		before := heap()
+		putEvery(16)
+		grown += heap() - before
+	}
+	if limit := watches * keys * keyBytes / 3; grown > limit { // the test's log takes a sixteenth
+		t.Errorf("changes beside %d resets have taken %d bytes, want at most %d", watches, grown, limit)
+	}
+}
+
+func TestAResetSendsTheStateOfOneMoment(t *testing.T) {
+	f := newFixture(t, "auto")
+	const keys = 300 // several pages
+	for i := range keys {
+		f.kv("PUT", fmt.Sprintf("ns/%03d", i), "old", 200)
+	}
+	free := f.stallResets()
+	next := f.beginReset("ns?watch=1")
+	f.kv("PUT", "ns/200", "new", 200)
+	f.kv("DELETE", "ns/201", "", 200)
+	f.kv("PUT", "ns/201a", "added", 200)
+	free()
+	for i := range keys {
+		wantEvents(t, next, fmt.Sprintf(" put %03d=old@1", i))
+	}
+	wantEvents(t, next, "299 synced =@0", "300 put 200=new@2", "301 delete 201=@2", "302 put 201a=added@1")
 }

@@ -80,6 +80,7 @@ type kvBucket struct {
 	base     uint64 // the highest cas of a deleted key that was dropped
 	dead     int    // deleted keys in the tree
 	tree     btree.Tree
+	past     *kvPast       // nil: no moment is open
 	window   dedupe.Handle // the idempotency keys of increments
 	keys     atomic.Int64  // that live; written by the owner alone
 	memory   atomic.Int64  // the tree's bytes; as keys
@@ -234,27 +235,6 @@ func (kv *KV) DueMs() uint64 {
 		return 0
 	}
 	return due
-}
-
-// KVSnapshot is a bucket at one moment. Any goroutine may use it.
-type KVSnapshot struct {
-	next uint64
-	tree btree.Tree
-}
-
-// Snapshot returns a snapshot of one of the shard's buckets.
-func (kv *KV) Snapshot(bucket uint32) KVSnapshot {
-	k := kv.bucket(bucket)
-	return KVSnapshot{next: k.next, tree: k.tree.Snapshot()}
-}
-
-// Next is the end of what was applied of the bucket's stream.
-func (s *KVSnapshot) Next() uint64 { return s.next }
-
-// Ascend shows the keys that live from the first one not below from on, in order, until fn returns false. full is as
-// AppendKVKey has it, and valid during the call.
-func (s *KVSnapshot) Ascend(from []byte, fn func(full []byte, e KVEntry) bool) {
-	s.tree.Ascend(from, func(key []byte, it *btree.Item) bool { return it.Dead || fn(key, kvEntryOf(it)) })
 }
 
 // liveValues says that a bucket needs only each key's current value.

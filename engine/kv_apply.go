@@ -80,6 +80,9 @@ func (k *kvBucket) apply(r *record.Record) error {
 	}
 	before, had := k.tree.Put(r.Key,
 		btree.Item{Offset: k.next, CAS: h.cas, Expiry: h.expiry, Size: uint32(len(r.Value)), Dead: h.op != kvPut})
+	if had && k.past != nil {
+		k.keepEarlier(before)
+	}
 	live := had && !before.Dead
 	switch {
 	case had && h.cas != before.CAS+1:
