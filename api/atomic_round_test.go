@@ -100,21 +100,25 @@ func (f *clusterFixture) replayed(checkpoint []byte) []byte {
 // Each shard is captured during the round, or when it is over.
 func TestCheckpointBetweenTheStepsOfARound(t *testing.T) {
 	betweenSteps(t, func(t *testing.T, f *clusterFixture, _ *stepper, finish func() int) {
-		var early, late [3]*engine.Capture
-		for i := range early {
-			early[i] = f.broker.Engine().Shard(i).Capture()
+		var mixes [1 << 3][3]*engine.Capture // a capture can be encoded only once
+		for i := range 3 {
+			for mix := range mixes {
+				if mix>>i&1 == 0 {
+					mixes[mix][i] = f.broker.Engine().Shard(i).Capture()
+				}
+			}
 		}
 		if status := finish(); status != 200 {
 			t.Fatal(status)
 		}
-		f.onLoops(func(l *loop) { late[l.index] = l.broker.Shard().Capture() })
-		for mix := range 1 << len(early) {
-			captures := early
-			for i := range captures {
-				if mix>>i&1 == 1 {
-					captures[i] = late[i]
+		f.onLoops(func(l *loop) {
+			for mix := range mixes {
+				if mix>>l.index&1 == 1 {
+					mixes[mix][l.index] = l.broker.Shard().Capture()
 				}
 			}
+		})
+		for mix, captures := range mixes {
 			if !bytes.Equal(f.replayed(engine.EncodeCaptures(captures[:])), f.replayed(nil)) {
 				t.Errorf("another state with the late captures of shards %03b", mix)
 			}

@@ -28,6 +28,7 @@ var repeats = map[string][][2]string{
 	"POST /{topic}":     {{"", anEvent}, {"", "[" + anEvent + "]"}},
 	"POST /{key...}":    {{"?cas=0", "v"}},
 	"PUT /{key...}":     {{"?cas=0", "v"}},
+	"PATCH /{key...}":   {{"?increment=1", ""}, {"?increment=1&idempotency_key=d", ""}},
 	"POST /{stream...}": {{"", "v"}},
 	"POST /take":        {{"?limit=100&lease_ms=3600000", ""}, {"?wait_ms=1", ""}, {"?ack=1-0-0-0-1", ""}},
 	"POST /ack":         {{lateReceipt, ""}},

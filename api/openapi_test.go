@@ -104,7 +104,7 @@ func TestDocumentAndRouteTableAgree(t *testing.T) {
 		role := map[auth.Role]string{
 			0: "", auth.Read: "read", auth.Write: "write", auth.Admin: "admin",
 			auth.Read | auth.Write | auth.Admin: "read+write+admin", auth.Write | auth.Admin: "write+admin",
-			auth.Read | auth.Admin: "read+admin",
+			auth.Read | auth.Admin: "read+admin", auth.Read | auth.Write: "read+write",
 		}[r.role]
 		if r.is(anyToken) {
 			role = "any"

@@ -3028,7 +3028,7 @@ paths:
         A watch starts with the next change, or after `Last-Event-ID`, which is an event's id or a list's `last_event_id`. If the
         changes since then are no longer stored, it sends `reset`, a `put` without an id for every key, and `synced`, and then
         continues. The reset's `reason` is `compacted`, or `restored` if a restore has taken the id's change back, or the id is of
-        another server. An id without a history counts as that only while it is higher than any that the leader has.
+        another server. If many keys change before the client has read the state, `reset` comes again, before `synced`. An id without a history counts as that only while it is higher than any that the leader has.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/namespace'

@@ -161,7 +161,7 @@ var httpRights = []expectation{
 	route("write", `POST /kv/{ns}/{key...} v`),
 	route("write", `PUT /kv/{ns}/{key...} v`),
 	route("write", `DELETE /kv/{ns}/{key...}`),
-	route("read+write", `PATCH /kv/{ns}/{key...}?increment=1`),
+	route("read+write", `PATCH /kv/{ns}/{key...}?increment=1&{noKey}`),
 	route("read", `GET /kv/{ns}/{key...}`),
 	route("read", `GET /kv/{ns}/{key...}/meta`),
 	route("read", `GET /kv/{ns}`),

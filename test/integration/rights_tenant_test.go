@@ -110,6 +110,7 @@ func init() {
 		"source":       {byPrefix, makeStream},
 		"streamOffset": field(opaque, "GET /v1/stream/{stream}", nextOffset),
 		"sourceOffset": field(opaque, "GET /v1/stream/{source}", nextOffset),
+		"noKey":        step(func(t *party) { t.must("DELETE /kv/{ns}/{key}") }),
 		"newStream":    step(func(t *party) { t.must("DELETE /v1/stream/{stream}") }),
 		"forkOfForeign": step(func(t *party) {
 			t.must("PUT /v1/stream/{stream}?{newStream}\nStream-Forked-From: /v1/stream/%s\nStream-Fork-Offset: -1",

@@ -582,8 +582,12 @@ func (w *walk) send(token string, e expectation, n names) answer {
 	}
 	if w.entry != w.leader {
 		wanted := w.position(w.leader)
-		if !testkit.Within(testkit.HangGuard, func() bool { return w.position(w.entry) == wanted }) {
-			fail("the follower does not reach %s", wanted)
+		reached := func() bool { // the leader's own work may have added an entry since
+			at := w.position(w.entry)
+			return at == wanted || at == w.position(w.leader)
+		}
+		if !testkit.Within(testkit.HangGuard, reached) {
+			fail("the follower is at %s, and not at %s", w.position(w.entry), wanted)
 		}
 		if e.kafka == nil {
 			e.http += "\nAyder-Min-Batch-Id: " + wanted

@@ -46,7 +46,7 @@ func (d *documentTest) wrongRole(op map[string]any, method, path string) {
 	}
 	token := map[any]string{
 		"read": "writer", "write": "reader", "admin": "reader", "read+write+admin": "reader", "write+admin": "writer",
-		"read+admin": "reader",
+		"read+admin": "reader", "read+write": "writer",
 	}[op["x-role"]]
 	if token == "" {
 		d.Errorf("%s %s: its role is not documented", method, path)
