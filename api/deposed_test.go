@@ -75,9 +75,11 @@ func TestADeposedLeaderAnswersNothing(t *testing.T) {
 		}
 		for _, request := range requestsOf(&r) {
 			f.create(1)
-			c, answers := f.dial()
-			fmt.Fprint(c, request)
-			answer(t, answers, "POST")
+			if !strings.HasSuffix(r.path, "/tier/resume") && !strings.HasSuffix(r.path, "/tier/prune") {
+				c, answers := f.dial() // Those two would wait in vain for a runner, and change nothing.
+				fmt.Fprint(c, request)
+				answer(t, answers, "POST")
+			}
 			for _, inFlight := range []int{0, 1} {
 				if status, body := f.askDeposed(request, inFlight); status != 0 && status != 503 {
 					line, _, _ := strings.Cut(request, " HTTP")
