@@ -460,6 +460,66 @@ func (r *Request) Subjects() []*engine.Subject {
 	return slices.DeleteFunc(slices.Clone(r.Engine.Subjects().All()), foreign)
 }
 
+// SchemaIDs returns a test of whether a schema is a version, deleted or not, of a subject whose schemas the token may
+// read. With only, the test knows no other ids than those.
+func (r *Request) SchemaIDs(only ...uint32) func(id uint32) bool {
+	r = r.As(auth.Read)
+	if !r.HasPrefix() {
+		return func(uint32) bool { return true }
+	}
+	found := map[uint32]bool{}
+	wanted := func(v engine.SubjectVersion) bool {
+		return !found[v.SchemaID] && (only == nil || slices.Contains(only, v.SchemaID))
+	}
+	for _, s := range r.Engine.Subjects().All() {
+		if slices.ContainsFunc(s.Versions, wanted) && r.needsSchemasOf(s.Name) {
+			for _, v := range s.Versions {
+				found[v.SchemaID] = true
+			}
+		}
+	}
+	return func(id uint32) bool { return found[id] }
+}
+
+// needsSchemasOf reports whether the token may read a subject, or a topic that the subject may describe. Serializers
+// name it TOPIC-key, TOPIC-value or TOPIC-RECORD, or else after the record alone, for any topic of their tenant.
+func (r *Request) needsSchemasOf(subject string) bool {
+	dash := strings.LastIndexByte(subject, '-')
+	if r.subjectRoles(subject)&auth.Read != 0 || (dash > 0 && r.CanAccess(subject[:dash])) {
+		return true
+	}
+	if strings.HasSuffix(subject, "-key") || strings.HasSuffix(subject, "-value") {
+		return false
+	}
+	if topic, _, isImport := strings.Cut(subject, importsInfix); isImport {
+		return r.CanAccess(topic)
+	}
+	tenant := "" // the longest prefix under which some token could have registered it
+	r.Scope.AnyToken([]string{subject}, func(gs auth.Grants) bool {
+		for _, g := range gs {
+			if g.Roles&auth.Write != 0 && !g.Exact && len(g.Name) > len(tenant) && strings.HasPrefix(subject, g.Name) {
+				tenant = g.Name
+			}
+		}
+		return false
+	})
+	return tenant != "" && r.CanAccessSome(tenant)
+}
+
+// ownSubject is where a schema goes that a token with a prefix registers without a subject. For others it is empty.
+func (r *Request) ownSubject() string {
+	gs := r.grants()
+	writesTopics := func(g auth.Grant) bool { return g.Roles&auth.Write != 0 && engine.ValidName(g.Name+"a") }
+	i := slices.IndexFunc(gs, writesTopics)
+	switch {
+	case i < 0 || !r.HasPrefix():
+		return ""
+	case gs[i].Exact:
+		return gs[i].Name + importsInfix + "schemas"
+	}
+	return gs[i].Name + "schemas"
+}
+
 // LimitSlowEntry removes what the token may not know of a slow request: the names and sizes of what it cannot access,
 // and, unless it administers the whole server, who has sent it.
 func (r *Request) LimitSlowEntry(e *slow.Entry) {

@@ -106,7 +106,7 @@ func (c *Call) WritersID(id uint32, s *engine.Schema, registers bool) (_ uint32,
 		return badSchema(err)
 	})
 	if err == nil {
-		id, _, err = c.RegisterSchema(&engine.Schema{Type: schema.Proto, DescriptorSet: added.DescriptorSet})
+		id, _, err = c.registerSchemaIn("", &engine.Schema{Type: schema.Proto, DescriptorSet: added.DescriptorSet})
 	}
 	return id, err == nil, err
 }

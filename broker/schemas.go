@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"ayder/broker/eval"
@@ -12,23 +13,49 @@ import (
 	"ayder/query/schema"
 )
 
-// Schema finds a registered schema.
+// Schema finds a registered schema that the token may read.
 func (c *Call) Schema(id uint32) (*engine.Schema, error) {
-	return find(c, func() (*engine.Schema, error) {
+	s, err := find(c, func() (*engine.Schema, error) {
 		if s := c.broker.Engine().SchemaByID(id); s != nil {
 			return s, nil
 		}
 		return nil, problem.UnknownSchema.With("there is no schema %d", id)
 	})
+	if err != nil {
+		return nil, err
+	}
+	return s, c.CheckSchema(s)
 }
 
-// RegisterSchema assigns a schema an id, or returns its existing one. Schemas are never removed.
+// CheckSchema refuses a schema that the token may not read. Another numbering goes with the version that it stands for.
+func (c *Call) CheckSchema(s *engine.Schema) error {
+	if c.SchemaIDs(s.ID)(s.ID) {
+		return nil
+	}
+	ids, err := c.StandsFor(s)
+	if err != nil || slices.ContainsFunc(ids, c.SchemaIDs(ids...)) {
+		return err
+	}
+	return problem.Forbidden.With("the token has no access to schema %d, which is in no subject of its topics; "+
+		"register it under the subject TOPIC-value, or grant read for its subject", s.ID)
+}
+
+// RegisterSchema assigns a schema an id, or returns its existing one. Schemas are never removed. That of a token with
+// a prefix also goes into a subject, through which alone such a token can read it.
 func (c *Call) RegisterSchema(s *engine.Schema) (id uint32, created bool, err error) {
+	return c.registerSchemaIn(c.ownSubject(), s)
+}
+
+// registerSchemaIn takes an empty subject for none.
+func (c *Call) registerSchemaIn(subject string, s *engine.Schema) (id uint32, created bool, err error) {
 	if err := c.onSchemaWorker(func() error { return badSchema(schema.Check(eval.SchemaOf(s))) }); err != nil {
 		return 0, false, err
 	}
 	if s.Type == schema.Avro { // so that clients in other languages can read what is stored
 		s.Text = string(schema.WithoutComments([]byte(s.Text)))
+	}
+	if subject != "" {
+		return c.addToSubject(subject, s)
 	}
 	err = c.write(Catalogue, func(l *Loop) (command, error) {
 		got, err := c.registerSchema(l, s)
@@ -40,6 +67,29 @@ func (c *Call) RegisterSchema(s *engine.Schema) (id uint32, created bool, err er
 		return command{batch: got.Batch}, err
 	})
 	return id, created, err
+}
+
+// addToSubject makes s a version unless it is one. It checks no compatibility, since the others are unrelated.
+func (c *Call) addToSubject(name string, s *engine.Schema) (id uint32, created bool, _ error) {
+	e := c.broker.Engine()
+	same := func(v engine.SubjectVersion) bool {
+		has := e.SchemaByID(v.SchemaID)
+		return has.Text == s.Text && has.Message == s.Message && spelledAlike(has, s)
+	}
+	var at, known int
+	subject, err := c.EditSubject(name, func(to, _ *engine.Subject) (bool, *engine.Schema, error) {
+		known = len(e.Schemas())
+		if at = slices.IndexFunc(to.Versions, same); at >= 0 {
+			return false, nil, nil
+		}
+		at = len(to.Versions)
+		return true, s, nil
+	})
+	if err != nil {
+		return 0, false, err
+	}
+	id = subject.Versions[at].SchemaID
+	return id, int(id) > known, nil
 }
 
 func (c *Call) registerSchema(l *Loop, s *engine.Schema) (engine.Registration, error) {

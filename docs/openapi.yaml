@@ -634,7 +634,7 @@ paths:
       operationId: createSchema
       tags: [queries]
       summary: Register a schema, which is replicated and never changes
-      description: Registering the same schema again returns the same id. One that does not compile gets 400 `bad_schema`. None is ever removed, and `/docs/reference-schemas` has the limits. An Avro schema's defaults, fully expanded, are limited to 1,048,576 values and as many bytes.
+      description: Registering the same schema again returns the same id. One that does not compile gets 400 `bad_schema`. None is ever removed, and `/docs/reference-schemas` has the limits. An Avro schema's defaults, fully expanded, are limited to 1,048,576 values and as many bytes. The schema of a token with a prefix also becomes a version of the subject `schemas` under that prefix.
       x-role: write
       requestBody:
         required: true
@@ -657,7 +657,7 @@ paths:
     get:
       operationId: listSchemas
       tags: [queries]
-      summary: List the schemas by id
+      summary: List the schemas that the token may read, by id
       x-role: read
       parameters:
         - $ref: '#/components/parameters/consistency'
@@ -692,6 +692,7 @@ paths:
       operationId: getSchema
       tags: [queries]
       summary: Show a schema
+      description: A token with a prefix gets 403 unless it may read a subject of the schema, or a topic that one describes. `/docs/reference-schemas` has the rule.
       x-role: read
       parameters:
         - {name: schema, in: path, required: true, description: its id, schema: {type: integer, format: int64, minimum: 1}}
@@ -734,6 +735,8 @@ paths:
       description: |
         A stored schema includes what it refers to. Avro comes back as one text. The other types come back with references to
         subjects such as `@7`, whose versions are the files of schema 7. Protobuf's imported files lose their comments.
+
+        A token with a prefix gets 403 unless it may read a subject of the schema, or a topic that one describes.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/registry_schema'

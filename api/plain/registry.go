@@ -122,7 +122,16 @@ func (r *Request) showVersion(v engine.SubjectVersion, sent string) (shownSchema
 	return shown, err
 }
 
+// schemaByID finds a schema that the token may read.
 func (r *Request) schemaByID(text string) (*engine.Schema, error) {
+	s, err := r.anySchemaByID(text)
+	if err != nil {
+		return nil, err
+	}
+	return s, r.CheckSchema(s)
+}
+
+func (r *Request) anySchemaByID(text string) (*engine.Schema, error) {
 	id, _ := strconv.ParseUint(text, 10, 32)
 	if s := r.Engine.SchemaByID(uint32(id)); s != nil {
 		return s, nil
@@ -133,6 +142,9 @@ func (r *Request) schemaByID(text string) (*engine.Schema, error) {
 // fileOf finds what a version of a subject with filesPrefix stands for.
 func (r *Request) fileOf(subject, version string) (*engine.Schema, int, error) {
 	s, err := r.schemaByID(strings.TrimPrefix(subject, filesPrefix))
+	if _, missing := err.(*wire.Error); err != nil && !missing {
+		return nil, 0, err
+	}
 	n, _ := strconv.Atoi(version)
 	if err != nil || s.Type == "avro" || n < 1 {
 		return nil, 0, broker.ErrNoSchemaFile
@@ -144,7 +156,7 @@ func (r *Request) fileOf(subject, version string) (*engine.Schema, int, error) {
 func (r *Request) referenced(ref reference) (*engine.Schema, error) {
 	version := strconv.Itoa(ref.Version)
 	if !strings.HasPrefix(ref.Subject, filesPrefix) {
-		name, err := r.As(auth.Any).SubjectName(ref.Subject) // a reference changes nothing, and all schemas are shared
+		name, err := r.As(auth.Read).SubjectName(ref.Subject) // the new schema will show what it refers to
 		if err != nil {
 			return nil, err
 		}

@@ -119,7 +119,7 @@ func (r *Request) schemaUses(wanted func(engine.SubjectVersion) bool) map[uint32
 }
 
 func (r *Request) usesOfSchema() ([]schemaUse, error) {
-	s, err := r.schemaByID(r.Path["schema"])
+	s, err := r.anySchemaByID(r.Path["schema"]) // only the token's own subjects are shown
 	if err != nil {
 		return nil, err
 	}

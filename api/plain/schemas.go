@@ -75,7 +75,7 @@ type listedSchema struct {
 	Versions []schemaUse `json:"versions,omitempty"`
 }
 
-// ListSchemas names all schemas.
+// ListSchemas names the schemas that the token may read.
 func ListSchemas(r *Request) (any, error) {
 	type answer struct {
 		OK      ok             `json:"ok"`
@@ -84,8 +84,11 @@ func ListSchemas(r *Request) (any, error) {
 		role
 	}
 	list, uses := []listedSchema{}, r.schemaUses(func(v engine.SubjectVersion) bool { return !v.Deleted })
+	mayRead := r.SchemaIDs()
 	for _, s := range r.Server.Broker.Engine().Schemas() {
-		list = append(list, listedSchema{schemaSummary{s.ID, s.Type, s.Message}, uses[s.ID]})
+		if mayRead(s.ID) {
+			list = append(list, listedSchema{schemaSummary{s.ID, s.Type, s.Message}, uses[s.ID]})
+		}
 	}
 	return answer{Schemas: list, Count: len(list), role: r.role()}, nil
 }

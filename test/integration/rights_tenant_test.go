@@ -125,7 +125,7 @@ func init() {
 		"newName":  {ownOnly, named},
 
 		"partition": constant("0"), "page": constant("concepts"), "file": constant("console.css"),
-		"schema":   field(ownOnly, `POST /broker/schemas {"type":"avro","schema_text":"\"string\""}`, `"id":(\d+)`),
+		"schema":   field(ownOnly, "GET /registry/subjects/{subject}/versions/1", `"id":(\d+)`),
 		"profile":  constant("threadcreate"),
 		"piece":    {ownOnly, makePiece},
 		"leader":   {ownOnly, func(t *party, _ string) string { return t.leaderID }},
