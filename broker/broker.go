@@ -11,6 +11,7 @@ import (
 
 	"ayder/broker/eval"
 	"ayder/engine"
+	"ayder/internal/auth"
 	"ayder/internal/budget"
 	"ayder/internal/clock"
 	"ayder/internal/metrics"
@@ -39,8 +40,9 @@ type Broker struct {
 	coordinator Coordinator // may be nil
 	supervisor  supervisor
 
-	epoch  atomic.Pointer[ownEpoch]  // nil between terms
-	epochs atomic.Pointer[epochList] // see loggedEpochs
+	epoch  atomic.Pointer[ownEpoch]        // nil between terms
+	epochs atomic.Pointer[epochList]       // see loggedEpochs
+	tokens atomic.Pointer[auth.Successors] // see successors
 	forks  forkSearches
 	reads  groupReads
 	forms  sync.Map // of knownForm by schema id, or each look-up would compile every version

@@ -3,7 +3,6 @@ package broker
 import (
 	"bytes"
 	"slices"
-	"strings"
 
 	"ayder/aof"
 	"ayder/broker/problem"
@@ -79,9 +78,6 @@ const TierKind = "tier"
 // Definitions returns those whose name and topic the token can access, by kind and name.
 func (r *Request) Definitions() []*engine.Definition {
 	return slices.DeleteFunc(slices.Clone(r.Engine.Definitions().All()), func(d *engine.Definition) bool {
-		if group, isPush := strings.CutPrefix(d.Name, d.Topic+"/"); isPush && d.Kind != SiteKind {
-			return !r.CanAccessGroup(d.Topic, group)
-		}
-		return d.Kind == SiteKind || d.Kind == TierKind || !r.CanAccess(d.Topic) || !r.allows([]byte(d.Name))
+		return d.Kind == SiteKind || d.Kind == TierKind || !r.canAccessRunner(d)
 	})
 }

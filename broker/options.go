@@ -7,6 +7,7 @@ import (
 
 	"ayder/aof"
 	"ayder/engine"
+	"ayder/internal/auth"
 	"ayder/internal/budget"
 	"ayder/internal/clock"
 	"ayder/internal/congestion"
@@ -74,8 +75,9 @@ type Options struct {
 	// where groups expire.
 	UnusedElsewhere func(ctx context.Context, groups []string) ([]string, error)
 
-	Runners map[string]RunFunc // by the kind of definition; may be nil
-	Needs   engine.Needs       // what runners have yet to read; may be nil
+	Creators *auth.Holder       // the tokens by which pipelines and runners are judged; nil: all of those run
+	Runners  map[string]RunFunc // by the kind of definition; may be nil
+	Needs    engine.Needs       // what runners have yet to read; may be nil
 
 	OnApplied func() // is called on a loop that has applied a frame; may be nil
 

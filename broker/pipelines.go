@@ -101,7 +101,7 @@ func (c *Call) planPipeline(name string, d eval.Definition) (plan *eval.Plan, _ 
 	case len(text) > engine.PipelineTextMax:
 		return nil, nil, pipelineError(engine.ErrPipelineText, name)
 	}
-	return plan, &engine.PipelineSpec{Name: name, Text: text, Creator: c.pipelineCreator()}, nil
+	return plan, &engine.PipelineSpec{Name: name, Text: text, Creator: engine.PipelineCreator(c.Creator())}, nil
 }
 
 // pipelineInputs finds where reading begins.
@@ -153,7 +153,8 @@ func hasLostDeadTopic(e *engine.Engine, spec *engine.PipelineSpec) bool {
 // DeletePipeline removes a pipeline. What it has written stays.
 func (c *Call) DeletePipeline(name string) error {
 	return c.write(Catalogue, func(l *Loop) (command, error) {
-		if err := c.checkPipeline(name, l.engine.Pipeline([]byte(name))); err != nil {
+		p := l.engine.Pipeline([]byte(name))
+		if err := c.checkPipeline(name, p); err != nil && (p == nil || !c.canDeleteOrphan(c.broker.successors(), p)) {
 			return command{}, err
 		}
 		change, err := l.shard.Pipelines().Delete(l.batches.opener(aof.NoCommits), []byte(name))

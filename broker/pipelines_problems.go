@@ -1,10 +1,6 @@
 package broker
 
 import (
-	"slices"
-	"time"
-
-	"ayder/broker/eval"
 	"ayder/engine"
 	"ayder/netpoll"
 )
@@ -26,7 +22,7 @@ func (r *PipelineRun) Waits() bool { return r.State == stateWaiting && r.Reason 
 func (r *pipelines) stopped() (all []StoppedPipeline) {
 	e := r.loop.engine
 	for id, p := range r.running {
-		if of := e.PipelineByID(id); of != nil && p.reason != "" && !of.Spec().Paused {
+		if of := e.PipelineByID(id); of != nil && (p.reason != "" || p.waitsForRights()) && !of.Spec().Paused {
 			all = append(all, StoppedPipeline{of, p.run(), hasLostTopic(e, of.Spec()), hasLostDeadTopic(e, of.Spec())})
 		}
 	}
@@ -85,34 +81,4 @@ func (p *pipeline) warnOfDrops() {
 	p.warnedAt = now
 	p.loop.broker.options.Logger.Warn("pipeline has dropped messages", "pipeline", p.Spec().Name,
 		"late", p.report.Counts.Late, "skipped", p.report.Counts.Skipped, "lost", p.report.Lost)
-}
-
-// UnauthorizedPipelines returns those that run although their creator could no longer read their input, as far as the
-// token may know of them.
-func (c *Call) UnauthorizedPipelines() []*engine.Pipeline {
-	e := c.broker.Engine()
-	all := slices.DeleteFunc(slices.Clone(e.Pipelines()), func(p *engine.Pipeline) bool {
-		return p.Spec().Creator.Token == "" || p.Spec().Paused || hasLostTopic(e, p.Spec())
-	})
-	if len(all) == 0 || c.Scope == nil {
-		return nil
-	}
-	tokens := c.Scope.Successors(time.UnixMilli(int64(c.broker.DateMs(c.broker.NowMs()))))
-	return slices.DeleteFunc(all, func(p *engine.Pipeline) bool {
-		denied := func(in engine.PipelineInput) bool { return !creatorCanRead(e, tokens, p.Spec().Creator, &in) }
-		return !slices.ContainsFunc(withLookups(e, p.Spec()), denied) || !c.CanSee(p)
-	})
-}
-
-// withLookups returns the inputs of a pipeline, and one for each topic that it looks up.
-func withLookups(e *engine.Engine, spec *engine.PipelineSpec) []engine.PipelineInput {
-	all := slices.Clone(spec.Inputs)
-	if _, reads, ok := eval.ReadNames(spec.Text); ok { // or else it does not run
-		for _, name := range reads[len(all):] {
-			if t := e.Topic([]byte(name)); t != nil {
-				all = append(all, engine.PipelineInput{Topic: t.ID()})
-			}
-		}
-	}
-	return all
 }

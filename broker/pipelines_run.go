@@ -3,12 +3,14 @@ package broker
 import (
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"ayder/aof"
 	"ayder/broker/eval"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/auth"
 	"ayder/internal/record"
 )
 
@@ -16,6 +18,8 @@ const (
 	stepsInFlightMax  = 2                     // of one pipeline
 	reconcileEvery    = time.Second           // between checks of which pipelines should run
 	pipelineLeadEvery = 20 * time.Millisecond // the same, on a node that is about to lead
+
+	parsedBytesPerStep = 256 // of a definition whose rights are judged, for walkSteps
 )
 
 // pipelines runs those that write to its loop's partitions, while this node is the leader. A worker computes a
@@ -32,10 +36,11 @@ type pipelines struct {
 
 	unwritten unwrittenSteps
 
-	// reconcile looks at no pipeline unless one is due, or the pipelines or topics have changed since it last did.
+	// reconcile looks at no pipeline unless one is due, or the pipelines, topics or tokens have changed.
 	due          bool // a pipeline is to be started, and nothing will notify it
 	listed       []*engine.Pipeline
 	topicChanges uint64
+	tokens       *auth.Successors
 }
 
 // The states of a pipeline.
@@ -62,6 +67,9 @@ type pipeline struct {
 
 	unwrittenBytes int64 // that step and letters count for in pipelines.unwritten
 
+	verdict   atomic.Pointer[pipelineVerdict] // see mayRun; replaced, never changed
+	dismissed bool                            // its last executor has saved its state and left, for lack of rights
+
 	state, reason string
 	failedBy      *eval.MessageID
 	startAfter    int64            // while it waits for memory
@@ -86,6 +94,9 @@ func (r *pipelines) reconcile() {
 			r.reconcileIn(pipelineLeadEvery) // the term has begun and this node is about to lead
 		}
 		return
+	}
+	if tokens := l.broker.successors(); tokens != r.tokens {
+		r.tokens, r.due = tokens, true
 	}
 	if changes := l.engine.TopicChanges(); r.due || changes != r.topicChanges || !slices.Equal(all, r.listed) {
 		r.listed, r.topicChanges = all, changes
@@ -120,9 +131,12 @@ func (r *pipelines) startSome() (done bool) {
 		}
 		p := r.update(of)
 		n := p.subscribe()
+		if v := p.verdict.Load(); v == nil || v.tokens != r.tokens {
+			n += len(of.Spec().Text) / parsedBytesPerStep
+		}
 		steps += n
 		l.shard.Work.Add(n)
-		if p.notified || p.executor == nil {
+		if allowed := p.mayRun(of); !allowed || p.notified || p.executor == nil {
 			p.notify()
 		}
 	}
@@ -257,6 +271,9 @@ func (p *pipeline) onError(err error) {
 	case errors.Is(err, eval.ErrPaused):
 		p.dropExecutor()
 		p.state, p.reason = statePaused, ""
+	case errors.Is(err, eval.ErrNoRights):
+		p.wait("")
+		p.dismissed = true
 	default:
 		p.wait(problem.From(err).Message)
 	}
@@ -273,6 +290,10 @@ func (p *pipeline) notify() {
 		p.state, p.reason = statePaused, ""
 		return
 	}
+	if p.executor == nil && p.waitsForRights() && (p.dismissed || p.isSaved()) {
+		p.state, p.reason = stateWaiting, ""
+		return
+	}
 	if p.busy = p.start(); p.busy {
 		p.notified = false
 	} else {
@@ -280,8 +301,8 @@ func (p *pipeline) notify() {
 	}
 }
 
-// isSaved reports whether the pipeline's state needs no messages. If a paused one's does, an executor saves it first,
-// since retention may take those messages.
+// isSaved reports whether the pipeline's state needs no messages. If that of one that has to stop does, an executor
+// saves it first, since retention may take those messages.
 func (p *pipeline) isSaved() bool {
 	into := p.loop.engine.Partition(p.Spec().Into)
 	if into == nil {
@@ -308,7 +329,8 @@ func (p *pipeline) start() bool {
 			return false
 		}
 		p.executor = eval.NewExecutor(&l.broker.env, p.Pipeline, progress)
-		p.executor.Restart = p.restart
+		p.executor.Restart, p.executor.MayRun = p.restart, p.mayRun
+		p.dismissed = false
 	}
 	executor := p.executor
 	return l.pipelines.work(executor, func(r eval.Result, bytes int64) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"ayder/broker/eval"
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/auth"
@@ -321,25 +322,80 @@ func (r *Request) pipelineRoles() (inputs, output *Request) {
 	return r.As(r.role & auth.Read), r.As(r.role &^ auth.Read)
 }
 
-// pipelineCreator is what a pipeline keeps of the token that defines it. Of one without a prefix, that is nothing.
-func (r *Request) pipelineCreator() (none engine.PipelineCreator) {
-	if !r.HasPrefix() {
-		return none
+// Creator is what a pipeline or a runner keeps of the token that defines it.
+func (r *Request) Creator() Creator {
+	if r.Scope == nil {
+		return Creator{}
 	}
-	return engine.PipelineCreator{Token: r.Scope.Identity(), Tenant: r.grants().Tenant(auth.Admin)}
+	return Creator{Token: r.Scope.Identity(), Tenant: r.grants().Tenant(auth.Admin)}
 }
 
-// creatorCanRead reports whether some token that stands for a pipeline's creator may read one of its inputs.
-func creatorCanRead(e *engine.Engine, tokens auth.Successors, c engine.PipelineCreator, in *engine.PipelineInput) bool {
-	topic := ""
-	if t := e.TopicByID(in.Topic); t != nil {
-		topic = t.Name()
-	} else if in.Pattern == nil {
-		return true // there is nothing left to read
+// could reports whether some token that stands for the creator could make a call with these roles, as judged by may.
+func (c Creator) could(e *engine.Engine, tokens *auth.Successors, role auth.Role, may func(*Request) bool) bool {
+	if c.Token == "" || tokens == nil {
+		return true
 	}
-	return slices.ContainsFunc(tokens.Of(c.Token, c.Tenant), func(gs auth.Grants) bool {
-		return Reach{gs, auth.Read | auth.Any, e}.hasInput(topic, in.Pattern)
+	return slices.ContainsFunc(tokens.Of(c.Token, c.Tenant), func(s *auth.Scope) bool {
+		r := Request{Scope: s, role: role | auth.Any, Engine: e}
+		return !r.HasPrefix() || may(&r)
 	})
+}
+
+// pipelineMayRun reports whether a pipeline's creator could still define it.
+func pipelineMayRun(e *engine.Engine, tokens *auth.Successors, p *engine.Pipeline) bool {
+	return Creator(p.Spec().Creator).could(e, tokens, auth.Read|auth.Write|auth.Admin, func(r *Request) bool {
+		return r.canAccessPipeline(p)
+	})
+}
+
+// runnerMayRun reports whether a runner's creator could still define it.
+func runnerMayRun(e *engine.Engine, tokens *auth.Successors, d *engine.Definition, c runnerClaim) bool {
+	switch d.Kind {
+	case ScheduleKind:
+		return c.Creator.could(e, tokens, auth.Write|auth.Admin, func(r *Request) bool { return r.canAccessRunner(d) })
+	case PushKind:
+		return c.Creator.could(e, tokens, auth.Read|auth.Admin, func(r *Request) bool {
+			return r.canAccessRunner(d) && (c.Remote == "" || r.allows([]byte(c.Remote)))
+		})
+	case LinkKind: // it borrows the operator's token for its remote, so no prefix will do
+		return c.Creator.could(e, tokens, auth.Read|auth.Write|auth.Admin, func(*Request) bool { return false })
+	}
+	return true
+}
+
+// canAccessRunner reports whether the token can access a definition's topic, and its name or its group.
+func (r *Request) canAccessRunner(d *engine.Definition) bool {
+	if group, isPush := strings.CutPrefix(d.Name, d.Topic+"/"); isPush {
+		return r.CanAccessGroup(d.Topic, group)
+	}
+	return r.CanAccess(d.Topic) && r.allows([]byte(d.Name))
+}
+
+// AdministersPartOf reports whether the token administers a topic that a pipeline writes, reads or could come to read.
+func (r *Request) AdministersPartOf(p *engine.Pipeline) bool {
+	admin := r.As(auth.Admin)
+	someOf := func(names string) bool {
+		prefix, goesOn := engine.CutGlob(names)
+		return admin.CanAccess(prefix) || (goesOn && admin.CanAccessSome(prefix))
+	}
+	writes, reads, _ := eval.ReadNames(p.Spec().Text)
+	for i, name := range reads {
+		if inputs := p.Spec().Inputs; i < len(inputs) && inputs[i].Pattern != nil {
+			if slices.ContainsFunc(inputs[i].Pattern.Within, someOf) {
+				return true
+			}
+		} else if admin.CanAccess(name) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(writes, admin.CanAccess)
+}
+
+// canDeleteOrphan reports whether a pipeline has lost its rights, and the token administers the topics that it writes.
+// Its creator needs that, since it may have no role for the inputs any more.
+func (r *Request) canDeleteOrphan(tokens *auth.Successors, p *engine.Pipeline) bool {
+	writes, _, ok := eval.ReadNames(p.Spec().Text)
+	return ok && r.As(auth.Admin).CanAccessAll(writes) && !pipelineMayRun(r.Engine, tokens, p)
 }
 
 // someTokenSeparates reports whether some token of the server has other roles for one of two names than for the other.

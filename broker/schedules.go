@@ -37,6 +37,7 @@ type schedule struct {
 	ScheduleSpec
 	Into    record.Stream `json:"into"`
 	SinceMs int64         `json:"since_ms"` // only later ticks count
+	Creator Creator       `json:"creator,omitzero"`
 
 	name string
 }
@@ -129,7 +130,7 @@ func (s *schedule) definition() *engine.Definition {
 // PutSchedule creates or replaces a schedule. It goes on where it was if its times and its partition stay, so no tick
 // is lost to a deployment that puts it again. Otherwise, or if the clock was set far back, it begins anew.
 func (c *Call) PutSchedule(name string, spec ScheduleSpec) (is *engine.Definition, created bool, err error) {
-	s := schedule{ScheduleSpec: spec, name: name}
+	s := schedule{ScheduleSpec: spec, Creator: c.Creator(), name: name}
 	s.Zone = cmp.Or(s.Zone, "UTC")
 	seen := readSchedule(c.Engine.Definitions().Find(ScheduleKind, name))
 	if err := s.check(c, seen); err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/auth"
 	"ayder/internal/backoff"
 )
 
@@ -20,7 +21,7 @@ const (
 )
 
 // runnerBytes is what an idle runner of each kind takes, mostly for the stacks of its goroutines.
-var runnerBytes = map[string]int64{ScheduleKind: 11_000, "push": 19_000, "link": runnerBytesMax}
+var runnerBytes = map[string]int64{ScheduleKind: 11_000, PushKind: 19_000, LinkKind: runnerBytesMax}
 
 const runnerBytesMax = 30_000
 
@@ -79,6 +80,7 @@ type Runner struct {
 	*Call
 	Definition *engine.Definition
 
+	claim func() runnerClaim // parses the body once
 	stop  func()
 	ended chan struct{}
 
@@ -89,7 +91,8 @@ type Runner struct {
 	warnedAt time.Time
 }
 
-// Context ends when the definition changes or is deleted, the term ends, or the server stops.
+// Context ends when the definition changes or is deleted, its creator loses a right, the term ends, or the server
+// stops.
 func (r *Runner) Context() context.Context { return r.ctx }
 
 // newLastingCall returns a call that goes on when the runner is stopped, to finish what that has begun.
@@ -182,6 +185,8 @@ func firstStatus(d *engine.Definition) RunnerStatus {
 type supervisor struct {
 	wanted *engine.Definitions // what the runners were last matched with; nil while none may run
 	term   uint32
+	tokens *auth.Successors // that they were last judged by
+	expiry Timer
 	memory atomic.Int64 // each runner's goroutine adds its estimate for as long as it lives
 
 	mu      sync.Mutex
@@ -196,7 +201,8 @@ func (s *supervisor) find(d *engine.Definition) *Runner {
 	return s.runners[runnerKey(d)]
 }
 
-// reconcile stops and starts runners if the definitions or the term have changed. It is called in every turn.
+// reconcile stops and starts runners if the definitions, the tokens or the term have changed. It is called in every
+// turn.
 func (s *supervisor) reconcile(l *Loop) {
 	if l.index != engine.CatalogueShard {
 		return
@@ -205,14 +211,18 @@ func (s *supervisor) reconcile(l *Loop) {
 	if l.term.over || l.net.Draining() {
 		wanted = nil
 	}
-	if wanted == s.wanted && sameTerm {
+	before, tokens := s.tokens, l.broker.successors()
+	if wanted == s.wanted && sameTerm && tokens == before {
 		return
 	}
 	s.wanted, s.term = wanted, l.term.number
+	s.tokens = tokens
+	s.wakeAtExpiry(l)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range s.runners {
-		if d := r.Definition; !sameTerm || wanted.Find(d.Kind, d.Name) != d {
+		d := r.Definition
+		if !sameTerm || wanted.Find(d.Kind, d.Name) != d || (tokens != before && r.mayRun(tokens) != r.mayRun(before)) {
 			r.stop()
 		}
 	}
@@ -227,6 +237,8 @@ func (s *supervisor) reconcile(l *Loop) {
 func (s *supervisor) start(l *Loop, d *engine.Definition, last *Runner) {
 	r := &Runner{Definition: d, ended: make(chan struct{}), status: firstStatus(d)}
 	r.Call, r.stop = l.NewCall(Request{Access: LeaderOnly})
+	r.claim = sync.OnceValue(func() runnerClaim { return readRunnerClaim(d) })
+	tokens := s.tokens
 	if last != nil {
 		was := last.Status()
 		r.status.LastSuccessMs = was.LastSuccessMs
@@ -239,10 +251,16 @@ func (s *supervisor) start(l *Loop, d *engine.Definition, last *Runner) {
 		defer close(r.ended)
 		s.memory.Add(runnerBytes[d.Kind])
 		defer s.memory.Add(-runnerBytes[d.Kind])
+		allowed := r.mayRun(tokens)
+		if !allowed {
+			r.Report(RunnerFailing, lostRights+"; give the right back, or set it again with a token that has it")
+		}
 		if last != nil {
 			<-last.ended
 		}
-		r.keepRunning()
+		if allowed {
+			r.keepRunning()
+		}
 		<-r.ctx.Done()
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -1075,7 +1075,7 @@ paths:
         `ayder-schedule-missed` counts the ticks just before that got no message, up to 100,000. Ticks are missed without a
         leader, on a full disk, when the clock is set forward, and when a restore or repair takes their messages away and no
         checkpoint remembers them. Those that `skip_if_busy` skips count too. The schedule is `failing` if that group does not
-        exist at a skipped tick, and while its topic is deleted.
+        exist at a skipped tick, while its topic is deleted, and while the token that last set it could no longer do so.
       x-role: write+admin
       parameters:
         - $ref: '#/components/parameters/schedule'
@@ -1185,6 +1185,7 @@ paths:
       summary: Create or replace a link, which copies a topic to or from another server
       description: |
         If its topics stay the same, it goes on where it was. Only a token without a prefix may change links.
+        The link is `waiting` while the token that last set it could no longer do so.
         The answer has a `warning` if this replaces a link of other topics, or creates the topic to push.
 
         A link that is deleted and made again also goes on where it was, and one whose `key_prefix` changes does not go back. To begin
@@ -1478,7 +1479,8 @@ paths:
         The inputs, the output and where reading starts cannot be changed, and get 409 `pipeline_conflict`. So does a definition in
         which the open windows would mean something else, unless they are discarded. No closed window gets a second row either way.
 
-        A paused pipeline stays paused, and a failed one starts again. The token becomes the pipeline's creator. Repeating the
+        A paused pipeline stays paused, and a failed one starts again. The token becomes the pipeline's creator, and the pipeline
+        is `waiting` whenever its creator could no longer define it. Repeating the
         request changes nothing, unless it discards.
       x-role: read+write+admin
       parameters:
@@ -1509,6 +1511,7 @@ paths:
       operationId: deletePipeline
       tags: [queries]
       summary: Delete a pipeline; the rows it has written stay
+      description: While its creator lacks a right that it needs, `admin` for the topics that it writes is enough.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/pipeline'
@@ -1928,7 +1931,8 @@ paths:
       summary: Show a push endpoint's status, secret and settings
       description: |
         An endpoint is `failing` after five failures in a row, after a timeout during which nothing succeeded, during a
-        `Retry-After`, and while the leader lacks its remote or its signing key. `ayder_push_requests_total` counts `delivered`,
+        `Retry-After`, while the leader lacks its remote or its signing key, and while the token that last set it could no longer
+        do so. `ayder_push_requests_total` counts `delivered`,
         `unavailable` (no or a broken connection, 429, 502 to 504) and `failed`.
       x-role: admin
       parameters:

@@ -62,6 +62,8 @@ type body struct {
 	Skip    map[uint32]Range `json:"skip,omitempty"`    // what an operator has given up; by partition
 	Resumes int              `json:"resumes,omitempty"` // so that resuming always restarts the runner
 
+	Creator broker.Creator `json:"creator,omitzero"`
+
 	CreatedTopic   uint32 `json:"made,omitempty"`  // by a pull that could not see its source yet; its id
 	LastingWarning string `json:"doubt,omitempty"` // see warning.go
 	HadMessages    bool   `json:"older,omitempty"` // the source, before the link existed
@@ -109,6 +111,7 @@ func (l *link) boundTo(pg *Page) body {
 // Nothing else tells which writers a fork or a resume has chosen, so a copy outlasts the link. It is stored before
 // those writers can move.
 func (l *link) redefine(c *broker.Call, b body) error {
+	b.Creator = l.Creator
 	store := func(kind string) error {
 		_, _, err := c.Define(kind, l.name(), func(*engine.Definition) (*engine.Definition, error) {
 			if c.Engine.Definitions().Find(Kind, l.name()) != l.definition {
@@ -207,10 +210,11 @@ func (s *Service) Put(c *broker.Call, name string, spec Spec) (created bool, war
 				old.Spec = old.movedLike(spec)
 			}
 			if old.sameEnds(spec) {
-				old.Spec = spec
+				old.Spec, old.Creator = spec, c.Creator()
 				return old.define(), nil
 			}
 		}
+		fresh.Creator = c.Creator()
 		return fresh.define(), nil
 	})
 	if err != nil {

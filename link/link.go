@@ -25,7 +25,7 @@ import (
 )
 
 // Kind is the kind of a link's definition.
-const Kind = "link"
+const Kind = broker.LinkKind
 
 // Options are a node's settings for links.
 type Options struct {

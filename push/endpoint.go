@@ -64,6 +64,8 @@ type endpoint struct {
 	idOrigin
 	Queue uint64 `json:"queue"`          // the group's id: a later group of the same name does not inherit the endpoint
 	Gone  bool   `json:"gone,omitempty"` // the group was paused for a 410, and has not been resumed
+
+	Creator broker.Creator `json:"creator,omitzero"`
 }
 
 func (e *endpoint) definition(topic string) (*engine.Definition, error) {
@@ -133,6 +135,7 @@ func (s *Service) Set(c *broker.Call, topic, group string, change Change) (creat
 			return nil, err
 		}
 		e.Queue, created = id, was == nil
+		e.Creator = c.Creator()
 		if created {
 			e.Origin = origin
 		}

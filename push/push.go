@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"ayder/broker"
 	"ayder/internal/budget"
 	"ayder/internal/clock"
 	"ayder/internal/metrics"
@@ -22,7 +23,7 @@ import (
 )
 
 // Kind is that of the definitions, whose names are "topic/group".
-const Kind = "push"
+const Kind = broker.PushKind
 
 const (
 	// RequestsMax is how many requests a large server has open, for all endpoints together.

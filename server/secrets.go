@@ -27,14 +27,15 @@ import (
 // reloaded independently: a bad file is a problem, leaves the previous version in use, and affects no other. New
 // tokens end any activity that they no longer allow; certificates apply to new connections.
 type secrets struct {
-	c      *config.Config
-	fs     aof.FS         // tells when the files change
-	files  textfile.Files // reads them
-	logger *slog.Logger
-	clock  clock.Clock
-	tokens *auth.Holder
-	https  *keyPair     // nil: no TLS for clients
-	nodes  *raftlog.TLS // nil: none between nodes
+	c             *config.Config
+	fs            aof.FS         // tells when the files change
+	files         textfile.Files // reads them
+	logger        *slog.Logger
+	clock         clock.Clock
+	tokens        *auth.Holder
+	tokensChanged func()       // is set before the first reload
+	https         *keyPair     // nil: no TLS for clients
+	nodes         *raftlog.TLS // nil: none between nodes
 
 	remotes *remote.File
 	router  *routing.Router // nil: no routes
@@ -123,6 +124,7 @@ func (s *secrets) reloadTokens() error {
 			s.logger.Info("tokens changed", "added", added, "removed", removed)
 		}
 		s.tokens.RefreshKeys()
+		s.tokensChanged()
 	}
 	return err
 }

@@ -126,6 +126,7 @@ func (s *Server) openParts(exposition *metrics.Exposition) (err error) {
 		return err
 	}
 	s.broker = broker.New(s.brokerOptions())
+	s.secrets.tokensChanged = s.broker.TokensChanged
 	s.store.memory.stored = s.storedBytes
 	s.broker.Cache().Limit = s.cacheLimit
 	if router := s.secrets.router; router != nil {

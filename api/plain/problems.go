@@ -195,7 +195,6 @@ func (r *Request) localReport(routes func(context.Context) []health.Problem) (re
 	})
 	r.addRestore(own)
 	r.addRunners(own)
-	r.addUnauthorizedPipelines(own)
 	r.addSplitPipelines(own)
 	r.addLinks(own)
 	r.addEdges(own)

@@ -8,14 +8,16 @@ import (
 	"ayder/broker"
 	"ayder/broker/eval"
 	"ayder/engine"
-	"ayder/internal/auth"
 	"ayder/internal/health"
 	"ayder/raftlog"
 )
 
 func (r *Request) addPipelines(l *health.List, stopped []broker.StoppedPipeline) {
 	for _, p := range stopped {
-		if r.CanSee(p.Pipeline) {
+		switch sees := r.CanSee(p.Pipeline); {
+		case p.LostRights && (sees || r.AdministersPartOf(p.Pipeline)):
+			l.Add(r.rightsProblem(&p))
+		case sees:
 			l.Add(stoppedProblem(&p))
 		}
 	}
@@ -132,23 +134,17 @@ func lossAdvice(w *broker.PipelineWarning) string {
 	return keep + "; ayder pipeline describe shows its lag, and what it waits for"
 }
 
-// addUnauthorizedPipelines only reports them: to stop one would break the programs that read its rows.
-func (r *Request) addUnauthorizedPipelines(l *health.List) {
-	if r.Server.Broker.Status().Role != raftlog.RoleLeader {
-		return
+// rightsProblem is also for the owners of the pipeline's topics, who may know nothing else of it.
+func (r *Request) rightsProblem(p *broker.StoppedPipeline) health.Problem {
+	name := p.Spec().Name
+	reason := "the pipeline " + name + " waits: " + p.Reason
+	if r.administersAll() {
+		reason += " (token " + p.Spec().Creator.Token + ")"
 	}
-	for _, p := range r.UnauthorizedPipelines() {
-		name, token := p.Spec().Name, "the token"
-		if !r.As(auth.Admin).HasPrefix() {
-			token += " " + p.Spec().Creator.Token
-		}
-		l.Add(health.Problem{
-			Kind: health.PipelineRights, Subject: name,
-			Reason: fmt.Sprintf("the pipeline %s still reads its input, but %s that defined it was removed, has "+
-				"expired, or may no longer read that input", name, token),
-			Advice: "pause or delete the pipeline; to keep it, give the right back, or put its definition again " +
-				"with a token that has the right (ayder pipeline replace)",
-		})
+	return health.Problem{
+		Kind: health.PipelineRights, Subject: name, Reason: reason,
+		Advice: "give the right back, take the pipeline over with a token that has it (ayder pipeline replace), " +
+			"or delete the pipeline",
 	}
 }
 

@@ -18,6 +18,9 @@ import (
 // them in order (pipeline_order.go) or lets time pass (pipeline_time.go), and notes what it did (pipeline_journal.go).
 // Before it takes any, it brings the tables of its lookups up to date (pipeline_tables.go).
 type Executor struct {
+	// MayRun is asked after each look for new messages, so none that came after a revocation is read. It may be nil.
+	MayRun func(*engine.Pipeline) bool
+
 	env  *Env
 	pipe *engine.Pipeline
 	definition
@@ -94,6 +97,9 @@ func failPipe(format string, args ...any) error {
 // ErrPaused ends the executor of a pipeline that is paused. Its state is saved.
 var ErrPaused = errors.New("the pipeline is paused")
 
+// ErrNoRights ends an executor whose MayRun is false. Its state is saved.
+var ErrNoRights = errors.New("the pipeline lacks a right")
+
 // NewExecutor takes a pipeline up where it has come to. It must be closed.
 func NewExecutor(env *Env, p *engine.Pipeline, from engine.PipelineProgress) *Executor {
 	r := &Executor{
@@ -122,7 +128,7 @@ type Result struct {
 	More    bool         // there is more to do at once
 	RetryAt int64        // when to try again even without new messages; 0: there is no need
 	Resting bool         // new messages must wait until then too
-	Err     error        // ends the executor: *Failure, *MemoryShortage, *MissingTable, ErrPaused, or a temporary one
+	Err     error        // ends the executor: *Failure, an error of mustLeave, or a temporary one
 }
 
 // Bytes is about the memory of what is to be written.

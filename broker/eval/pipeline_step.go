@@ -98,6 +98,9 @@ func (r *Executor) mustLeave() error {
 	if r.pipe.Spec().Paused {
 		return ErrPaused
 	}
+	if r.MayRun != nil && !r.MayRun(r.pipe) {
+		return ErrNoRights
+	}
 	if err := r.checkTables(); err != nil {
 		return err
 	}

@@ -1,9 +1,6 @@
 package auth
 
-import (
-	"strings"
-	"time"
-)
+import "strings"
 
 // What a token has set up may outlive it. A token has no identity that lasts, since its secret is rotated and its line
 // moves. So it is recognised by its name, and failing that by the names that it administers.
@@ -18,18 +15,24 @@ func (s *Scope) Identity() string {
 
 // Successors finds the tokens that stand for an earlier one.
 type Successors struct {
+	UntilMs uint64  // when the next of them expires; 0: never
+	sinceMs uint64  // when the last one did, which a clock that is set back undoes
+	tokens  *Tokens // that it was made from
+
 	byLabel  map[string][]*Scope
 	byTenant map[string][]*Scope
 	subjects []*Scope // rules whose tenant depends on the subject
 }
 
-// Successors indexes the server's tokens and rules that have not expired.
-func (s *Scope) Successors(now time.Time) Successors {
-	all := Successors{byLabel: map[string][]*Scope{}, byTenant: map[string][]*Scope{}}
-	for other := range s.set.scopes {
-		if other.Expired(now) {
+// Successors indexes the tokens and rules that have not expired by a clock of Unix milliseconds.
+func (t *Tokens) Successors(nowMs func() uint64) *Successors {
+	all := &Successors{tokens: t, byLabel: map[string][]*Scope{}, byTenant: map[string][]*Scope{}}
+	for other := range t.scopes {
+		if other.expiresMs != 0 && other.expiresMs <= nowMs() {
+			all.sinceMs = max(all.sinceMs, other.expiresMs)
 			continue
 		}
+		all.UntilMs = Earlier(all.UntilMs, other.expiresMs)
 		if other.label != "" {
 			all.byLabel[other.label] = append(all.byLabel[other.label], other)
 		}
@@ -44,9 +47,15 @@ func (s *Scope) Successors(now time.Time) Successors {
 	return all
 }
 
-// Of returns the grants of those that stand for a token with this Identity, whose Tenant for Admin was tenant. A JWT's
+// IsCurrent reports whether t.Successors would return the same. It reads the clock only if some token has an expiry.
+func (all *Successors) IsCurrent(t *Tokens, nowMs func() uint64) bool {
+	return all.tokens == t &&
+		(all.UntilMs == 0 || nowMs() < all.UntilMs) && (all.sinceMs == 0 || nowMs() >= all.sinceMs)
+}
+
+// Of returns the scopes of those that stand for a token with this Identity, whose Tenant for Admin was tenant. A JWT's
 // claims are not kept, so it is assumed to match its rule still.
-func (all Successors) Of(identity, tenant string) (found []Grants) {
+func (all *Successors) Of(identity, tenant string) (found []*Scope) {
 	label, subject, isJWT := strings.Cut(identity, "(")
 	subject = escapeSubject(strings.TrimSuffix(subject, ")"))
 	named := all.byLabel[label]
@@ -54,14 +63,14 @@ func (all Successors) Of(identity, tenant string) (found []Grants) {
 		named = all.byTenant[tenant]
 	}
 	for _, s := range named {
-		found = append(found, s.grants.with(subject))
+		found = append(found, &Scope{grants: s.grants.with(subject), set: s.set})
 	}
 	if !isJWT || all.byLabel[label] != nil {
 		return found
 	}
 	for _, s := range all.subjects {
 		if gs := s.grants.with(subject); gs.Tenant(Admin) == tenant {
-			found = append(found, gs)
+			found = append(found, &Scope{grants: gs, set: s.set})
 		}
 	}
 	return found

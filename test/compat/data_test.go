@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"bytes"
 	"fmt"
 	"io/fs"
 	"os"
@@ -23,7 +24,7 @@ func (s *set) settings(t *testing.T, addr string) (args, env []string, n node) {
 	n = node{t: t, addr: addr, kafka: testkit.MustFreeAddr(t), receiver: startReceiver(t)}
 	dir := t.TempDir()
 	fill := strings.NewReplacer("{files}", dir, "{port}", portOf(addr), "{raft}", portOf(testkit.MustFreeAddr(t)),
-		"{receiver}", portOf(n.receiver.addr)).Replace
+		"{receiver}", portOf(n.receiver.addr), revokedToken, restoredToken).Replace
 	for name, text := range s.Files {
 		testkit.Must(t, os.WriteFile(filepath.Join(dir, name), []byte(fill(text)), 0o600))
 	}
@@ -35,6 +36,25 @@ func (s *set) settings(t *testing.T, addr string) (args, env []string, n node) {
 		env = []string{"RF_BEARER_TOKENS=dev"}
 	}
 	return args, env, n
+}
+
+// In the data of 0.8.0, the creator of two pipelines has lost the right to read, and they run all the same. Now they
+// would wait. So the questions are asked with that right given back, except for the one about the problem.
+const revokedToken, restoredToken = "former@write+admin/shop.", "former@read+write+admin/shop."
+
+func aboutRevoked(q question) bool { return bytes.Contains(q.answer, []byte(`"pipeline_rights"`)) }
+
+// mustKnowCreators takes the right away again.
+func mustKnowCreators(server *servertest.Server, n node, questions []question) {
+	for _, q := range only(questions, aboutRevoked) {
+		path := server.Args[slices.Index(server.Args, "--bearer-tokens-file")+1]
+		text, err := os.ReadFile(path)
+		testkit.Must(n.t, err)
+		text = bytes.Replace(text, []byte(restoredToken), []byte(revokedToken), 1)
+		testkit.Must(n.t, os.WriteFile(path, text, 0o600))
+		server.Reload()
+		testkit.Eventually(n.t, "the pipelines of a revoked token wait", func() bool { return n.check(&q) == nil })
+	}
 }
 
 func portOf(addr string) string { return addr[strings.LastIndexByte(addr, ':')+1:] }
@@ -94,6 +114,7 @@ func TestDataGivesItsAnswers(t *testing.T) {
 		testkit.Must(t, server.Stop())
 		server.Start()
 		n.mustAnswer(only(questions, lasting))
+		mustKnowCreators(server, n, questions)
 	})
 }
 

@@ -110,6 +110,9 @@ func (n node) mustAnswer(questions []question) {
 }
 
 func (n node) canAnswer(q question) bool {
+	if aboutRevoked(q) {
+		return false
+	}
 	near := func(ms int64) bool { return n.now.Sub(time.UnixMilli(ms)).Abs() < margin }
 	return (q.UntilMs == 0 || n.now.Add(margin).UnixMilli() < q.UntilMs) && !slices.ContainsFunc(q.DueMs, near)
 }

@@ -64,7 +64,7 @@ func TestAPipelineWhoseCreatorHasLostTheRightIsAProblem(t *testing.T) {
 		var got []string
 		problems := root.expect(200, "GET /admin/problems")
 		for _, name := range []string{"v.join", "v.all", "u.ann.p"} {
-			if strings.Contains(problems, "the pipeline "+name+" still reads") {
+			if strings.Contains(problems, "the pipeline "+name+" waits: the token") {
 				got = append(got, name)
 			}
 		}
@@ -84,6 +84,7 @@ func TestAPipelineWhoseCreatorHasLostTheRightIsAProblem(t *testing.T) {
 		{"no right side", "view=acme.b,", "", "v.join"},
 		{"a part of the pattern", "view/acme.dev.", "view/acme.dev.x.", "v.all"},
 		{"a colleague", vendor, edit(vendor, "view=acme.b,", "") + "\nsecond@admin/v.," + views, "v.join"},
+		{"no output", "first@read+write+admin/v.", "first@read+admin/v.", "v.join v.all"},
 		{"a removed token", vendor, "", "v.join v.all"},
 		{"a narrowed rule", ",view=acme.a;name=users", ";name=users", "u.ann.p"},
 		{"a removed rule", rule, "", "u.ann.p"},
@@ -100,7 +101,7 @@ func TestAPipelineWhoseCreatorHasLostTheRightIsAProblem(t *testing.T) {
 	reported("a token that will expire", "")
 	s.Pass(72 * time.Hour)
 	reported("an expired token", "v.join v.all")
-	root.expectText(200, "GET /admin/problems", "the token vendor that defined it")
+	root.expectText(200, "GET /admin/problems", "(token vendor)")
 	root.expect(200, "POST /broker/pipelines/v.all/pause")
 	root.expect(200, "PUT /broker/pipelines/v.join"+join)
 	reported("paused, and taken over", "")

@@ -293,10 +293,10 @@ func TestSQLRights(t *testing.T) {
 	as("blind").do("GET /broker/pipelines/v.p", "forbidden")
 	as("blind").sql(`DROP PIPELINE "v.p"`, "forbidden")
 	as("reader").sql(`DROP PIPELINE "v.p"`, "lacks the admin role")
-	root.do("GET /admin/problems", "!still reads")
+	root.do("GET /admin/problems", "!pipeline_rights")
 	file.replace(",view=limits", "")
 	s.Reload()
-	root.do("GET /admin/problems", "the pipeline v.p still reads")
+	root.do("GET /admin/problems", "the pipeline v.p waits: the token")
 	as("admin").sql(`DROP PIPELINE "v.p"`, `"deleted":true`)
 }
 
