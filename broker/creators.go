@@ -8,7 +8,7 @@ import (
 	"ayder/internal/auth"
 )
 
-// The leader does a pipeline's or a runner's work only while its creator could still define it; see rights.go.
+// The leader does a pipeline's or a runner's work only while its creator has the rights for it; see rights.go.
 // The verdict is not logged. Each leader judges by its own tokens, so the work also waits after a restart or a
 // failover, and goes on when the right returns.
 

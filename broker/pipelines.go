@@ -201,6 +201,11 @@ func (r *Request) checkPipeline(name string, p *engine.Pipeline) error {
 
 func (r *Request) canAccessPipeline(p *engine.Pipeline) bool {
 	inputs, output := r.pipelineRoles()
+	return reachesPipeline(inputs, output, p)
+}
+
+// reachesPipeline reports whether one request can access all that p reads, and the other all that it writes.
+func reachesPipeline(inputs, output *Request, p *engine.Pipeline) bool {
 	writes, reads, ok := eval.ReadNames(p.Spec().Text)
 	if !ok || !output.CanAccessAll(writes) {
 		return false

@@ -28,7 +28,7 @@ type PipelineRun struct {
 	WaitingFor  string // of a running one: what must happen before it reads on or closes its next window
 	WatermarkMs *int64 // nil: it has no windows, or no time yet
 	CanSkip     bool   // one message has failed it, so it can go on without that
-	LostRights  bool   // it waits, because its creator could no longer define it
+	LostRights  bool   // it waits, because its creator lacks a right that it uses
 	Memory      eval.MemoryUse
 	Tables      []eval.TableReport // of its lookups, while it is in memory
 

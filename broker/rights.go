@@ -341,18 +341,19 @@ func (c Creator) could(e *engine.Engine, tokens *auth.Successors, role auth.Role
 	})
 }
 
-// pipelineMayRun reports whether a pipeline's creator could still define it.
+// pipelineMayRun reports whether a pipeline's creator may still read its inputs and write its outputs. It needs no
+// admin role, which operators take away once all is set up.
 func pipelineMayRun(e *engine.Engine, tokens *auth.Successors, p *engine.Pipeline) bool {
-	return Creator(p.Spec().Creator).could(e, tokens, auth.Read|auth.Write|auth.Admin, func(r *Request) bool {
-		return r.canAccessPipeline(p)
+	return Creator(p.Spec().Creator).could(e, tokens, auth.Read|auth.Write, func(r *Request) bool {
+		return reachesPipeline(r.As(auth.Read), r.As(auth.Write), p)
 	})
 }
 
-// runnerMayRun reports whether a runner's creator could still define it.
+// runnerMayRun reports whether a runner's creator could still do its work. To reach another server takes admin.
 func runnerMayRun(e *engine.Engine, tokens *auth.Successors, d *engine.Definition, c runnerClaim) bool {
 	switch d.Kind {
 	case ScheduleKind:
-		return c.Creator.could(e, tokens, auth.Write|auth.Admin, func(r *Request) bool { return r.canAccessRunner(d) })
+		return c.Creator.could(e, tokens, auth.Write, func(r *Request) bool { return r.canAccessRunner(d) })
 	case PushKind:
 		return c.Creator.could(e, tokens, auth.Read|auth.Admin, func(r *Request) bool {
 			return r.canAccessRunner(d) && (c.Remote == "" || r.allows([]byte(c.Remote)))

@@ -1075,7 +1075,7 @@ paths:
         `ayder-schedule-missed` counts the ticks just before that got no message, up to 100,000. Ticks are missed without a
         leader, on a full disk, when the clock is set forward, and when a restore or repair takes their messages away and no
         checkpoint remembers them. Those that `skip_if_busy` skips count too. The schedule is `failing` if that group does not
-        exist at a skipped tick, while its topic is deleted, and while the token that last set it could no longer do so.
+        exist at a skipped tick, while its topic is deleted, and while the token that last set it may not write it.
       x-role: write+admin
       parameters:
         - $ref: '#/components/parameters/schedule'
@@ -1480,7 +1480,7 @@ paths:
         which the open windows would mean something else, unless they are discarded. No closed window gets a second row either way.
 
         A paused pipeline stays paused, and a failed one starts again. The token becomes the pipeline's creator, and the pipeline
-        is `waiting` whenever its creator could no longer define it. Repeating the
+        is `waiting` whenever its creator may not read its inputs or write its outputs. Repeating the
         request changes nothing, unless it discards.
       x-role: read+write+admin
       parameters:

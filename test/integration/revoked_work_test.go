@@ -217,3 +217,25 @@ func TestALinkWaitsForARevokedRight(t *testing.T) {
 	root.expect(200, "PUT"+link+spec)
 	root.awaitText("GET"+link, `"lag":0,`)
 }
+
+func TestWorkGoesOnWithoutTheAdminRole(t *testing.T) {
+	t.Parallel()
+	file := newTokenFile(t, guestsTokens)
+	s := servertest.Start(t, servertest.Options{Env: file.env()})
+	root, guest := connectWith(t, s.Addr, "dev"), connectWith(t, s.Addr, "guest")
+	const schedule = " /broker/schedules/guest.s"
+	root.expect(200, `POST /broker/topics/hr.pay/produce {"n":1}`)
+	guest.expect(201, "POST /broker/pipelines"+guestsCopy)
+	guest.expect(201, "PUT"+schedule+` {"cron":"0 0 * * *","topic":"guest.ticks"}`)
+	file.replace("read+write+admin/guest.", "read+write/guest.")
+	s.Reload()
+	if got := root.expect(200, "GET"+guestsPath); strings.Contains(got, noRights) {
+		t.Fatalf("the pipeline waits for a role that it does not use: %s", got)
+	}
+	s.Pass(oneDay)
+	root.awaitText("GET"+schedule, `"last_tick"`)
+	file.replace("read+write/guest.", "read+admin/guest.")
+	s.Reload()
+	root.awaitText("GET"+guestsPath, noRights)
+	root.awaitText("GET"+schedule, noRights)
+}
