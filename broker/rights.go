@@ -322,9 +322,10 @@ func (r *Request) pipelineRoles() (inputs, output *Request) {
 	return r.As(r.role & auth.Read), r.As(r.role &^ auth.Read)
 }
 
-// Creator is what a pipeline or a runner keeps of the token that defines it.
+// Creator is what a pipeline or a runner keeps of the token that defines it. That of dev mode is nobody's, and to
+// set up real tokens revokes nothing.
 func (r *Request) Creator() Creator {
-	if r.Scope == nil {
+	if r.Scope == nil || r.Scope.IsDev() {
 		return Creator{}
 	}
 	return Creator{Token: r.Scope.Identity(), Tenant: r.grants().Tenant(auth.Admin)}

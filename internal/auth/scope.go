@@ -67,6 +67,9 @@ func (s *Scope) Limit() *Limit {
 // IsJWT reports whether there is a scope, and it comes from a rule.
 func (s *Scope) IsJWT() bool { return s != nil && s.rule != nil }
 
+// IsDev reports whether there is a scope, and it is that of dev mode.
+func (s *Scope) IsDev() bool { return s != nil && s.set.dev }
+
 // IsEndUser reports whether the scope comes from a rule with {sub}, which any number of people may share.
 func (s *Scope) IsEndUser() bool { return s.IsJWT() && s.rule.scope.grants.haveSubject() }
 

@@ -35,6 +35,7 @@ type Tokens struct {
 	memory       *memory   // of the Holder that it is in
 
 	checks tokenChecks
+	dev    bool // it is the set of dev mode
 }
 
 // entry is one token. Digests with the same prefix are chained, so a match never depends on the map key alone.
@@ -97,6 +98,7 @@ func Dev() *Tokens {
 	if err != nil {
 		panic("bug: the dev token does not parse: " + err.Error())
 	}
+	t.dev = true
 	return t
 }
 

@@ -239,3 +239,17 @@ func TestWorkGoesOnWithoutTheAdminRole(t *testing.T) {
 	root.awaitText("GET"+guestsPath, noRights)
 	root.awaitText("GET"+schedule, noRights)
 }
+
+func TestWorkOfDevModeGoesOnWithTokens(t *testing.T) {
+	t.Parallel()
+	s := servertest.Start(t, servertest.Options{})
+	dev := connectWith(t, s.Addr, "dev")
+	dev.expect(200, `POST /broker/topics/hr.pay/produce {"n":1}`)
+	dev.expect(201, "POST /broker/pipelines"+guestsCopy)
+	testkit.Must(t, s.PowerCut())
+	s.Env = newTokenFile(t, "ops@admin\napp@read+write\n").env()
+	s.Start()
+	app := connectWith(t, s.Addr, "app")
+	app.expect(200, `POST /broker/topics/hr.pay/produce {"n":2}`)
+	app.awaitText("GET"+guestsPath, `"rows":2,`)
+}
