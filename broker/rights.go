@@ -328,7 +328,11 @@ func (r *Request) Creator() Creator {
 	if r.Scope == nil || r.Scope.IsDev() {
 		return Creator{}
 	}
-	return Creator{Token: r.Scope.Identity(), Tenant: r.grants().Tenant(auth.Admin)}
+	c := Creator{Token: r.Scope.Identity()}
+	if admin := r.As(auth.Admin); admin.HasPrefix() {
+		c.Tenant = admin.Tenant()
+	}
+	return c
 }
 
 // could reports whether some token that stands for the creator could make a call with these roles, as judged by may.

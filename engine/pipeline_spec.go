@@ -71,7 +71,7 @@ func possibleStream(topic, partition uint32) bool {
 	return topic >= 1 && topic <= topicIDMax && partition < TopicPartitionsMax
 }
 
-// PipelineCreator is a token's name and its prefix. It is zero for a token without a prefix.
+// PipelineCreator is a token's name and its prefix, which is empty for an operator. It is zero if none was recorded.
 type PipelineCreator struct{ Token, Tenant string }
 
 // PipelineSpec defines a pipeline.

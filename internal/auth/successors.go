@@ -36,7 +36,11 @@ func (t *Tokens) Successors(nowMs func() uint64) *Successors {
 		if other.label != "" {
 			all.byLabel[other.label] = append(all.byLabel[other.label], other)
 		}
-		switch tenant := other.grants.Tenant(Admin); {
+		tenant := other.grants.Tenant(Admin)
+		if tenant != "" && other.grants.AllowsPrefix(Admin, "") { // an operator whose own names come first
+			all.byTenant[""] = append(all.byTenant[""], other)
+		}
+		switch {
 		case !other.grants.AllowsSome(Admin):
 		case strings.Contains(tenant, subjectMark):
 			all.subjects = append(all.subjects, other)

@@ -23,3 +23,16 @@ func TestSuccessorsFollowTheClockBothWays(t *testing.T) {
 		t.Error("an index is current on the other side of the expiry")
 	}
 }
+
+func TestAnyOperatorStandsInForAnother(t *testing.T) {
+	tokens, err := Parse("secret@admin/ops.,read+write+admin/*")
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := tokens.Successors(nil)
+	for tenant, want := range map[string]int{"": 1, "ops.": 1, "shop.": 0} {
+		if got := len(all.Of("gone", tenant)); got != want {
+			t.Errorf("%d tokens stand in for one of %q, want %d", got, tenant, want)
+		}
+	}
+}
