@@ -66,9 +66,10 @@ func (c *Call) createPipeline(
 	case !slices.EqualFunc(have.Spec().Inputs, spec.Inputs, samePattern):
 		return none, false, problem.PipelineExists.With("pipeline %q exists, but its pattern has the rights of "+
 			"another token, or of an earlier time; to read other topics, delete it first", spec.Name)
-	case have.Spec().DeadLetters == spec.DeadLetters && (plan.DeadLetterTopic == "" || spec.DeadLetters.Topic != 0):
+	case have.Spec().DeadLetters == spec.DeadLetters && (plan.DeadLetterTopic == "" || spec.DeadLetters.Topic != 0) &&
+		pipelineMayRun(l.engine, c.broker.successors(), have):
 		return none, false, nil
-	default: // its dead-letter topic was deleted, which is no reason to write all rows again
+	default: // it has lost its dead-letter topic or its rights, which is no reason to write all rows again
 		change, err := c.redefinePipeline(l, plan, spec, have, false)
 		return change, false, err
 	}

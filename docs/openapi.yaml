@@ -1358,7 +1358,7 @@ paths:
 
         Repeating the request returns 200, and reusing the name for another definition returns 409 `pipeline_exists`. If its
         input or output was deleted, repeating the request makes a new pipeline and returns 201. A pipeline that would form a cycle
-        with others gets 400 `bad_query`.
+        with others gets 400 `bad_query`. Repeating the request also takes over a pipeline that waits for a right.
       x-role: read+write+admin
       requestBody:
         required: true

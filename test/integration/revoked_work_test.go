@@ -253,3 +253,25 @@ func TestWorkOfDevModeGoesOnWithTokens(t *testing.T) {
 	app.expect(200, `POST /broker/topics/hr.pay/produce {"n":2}`)
 	app.awaitText("GET"+guestsPath, `"rows":2,`)
 }
+
+func TestRepeatingItsCreationTakesOverAWaitingPipeline(t *testing.T) {
+	t.Parallel()
+	file := newTokenFile(t, guestsTokens)
+	s := servertest.Start(t, servertest.Options{Env: file.env()})
+	root := connectWith(t, s.Addr, "dev")
+	const create, produce = "POST /broker/pipelines" + guestsCopy, `POST /broker/topics/hr.pay/produce {"n":1}`
+	root.expect(200, produce)
+	connectWith(t, s.Addr, "guest").expect(201, create)
+	root.awaitText("GET"+guestsPath, `"rows":1,`)
+	root.expect(200, create) // while it runs, this changes nothing
+	file.replace(guestGrant, "")
+	s.Reload()
+	root.awaitText("GET"+guestsPath, noRights)
+	root.expect(200, produce)
+	connectWith(t, s.Addr, "guest").expect(403, create)
+	root.expect(200, create)
+	if got := root.expect(200, "GET"+guestsPath); strings.Contains(got, noRights) {
+		t.Fatalf("its creation has succeeded, and it does not run: %s", got)
+	}
+	root.awaitText("GET"+guestsPath, `"lag":0,"rows":2,`)
+}
