@@ -341,8 +341,7 @@ func (c Creator) could(e *engine.Engine, tokens *auth.Successors, role auth.Role
 		return true
 	}
 	return slices.ContainsFunc(tokens.Of(c.Token, c.Tenant), func(s *auth.Scope) bool {
-		r := Request{Scope: s, role: role | auth.Any, Engine: e}
-		return !r.HasPrefix() || may(&r)
+		return may(&Request{Scope: s, role: role | auth.Any, Engine: e})
 	})
 }
 
@@ -350,7 +349,7 @@ func (c Creator) could(e *engine.Engine, tokens *auth.Successors, role auth.Role
 // admin role, which operators take away once all is set up.
 func pipelineMayRun(e *engine.Engine, tokens *auth.Successors, p *engine.Pipeline) bool {
 	return Creator(p.Spec().Creator).could(e, tokens, auth.Read|auth.Write, func(r *Request) bool {
-		return reachesPipeline(r.As(auth.Read), r.As(auth.Write), p)
+		return !r.HasPrefix() || reachesPipeline(r.As(auth.Read), r.As(auth.Write), p)
 	})
 }
 
@@ -364,7 +363,9 @@ func runnerMayRun(e *engine.Engine, tokens *auth.Successors, d *engine.Definitio
 			return r.canAccessRunner(d) && (c.Remote == "" || r.allows([]byte(c.Remote)))
 		})
 	case LinkKind: // it borrows the operator's token for its remote, so no prefix will do
-		return c.Creator.could(e, tokens, auth.Read|auth.Write|auth.Admin, func(*Request) bool { return false })
+		return c.Creator.could(e, tokens, auth.Read|auth.Write|auth.Admin, func(r *Request) bool {
+			return !r.HasPrefix()
+		})
 	}
 	return true
 }

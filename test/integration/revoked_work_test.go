@@ -275,3 +275,17 @@ func TestRepeatingItsCreationTakesOverAWaitingPipeline(t *testing.T) {
 	}
 	root.awaitText("GET"+guestsPath, `"lag":0,"rows":2,`)
 }
+
+func TestAPushWaitsOnceItsTokenMayOnlyView(t *testing.T) {
+	t.Parallel()
+	r, file := startReceiver(t, nil), newTokenFile(t, "dev\nops@read+admin;name=ops\n")
+	r.Server = servertest.Start(t, servertest.Options{Args: r.flags, Env: file.env()})
+	r.c = r.Connect(t)
+	testkit.Must(t, r.c.CreateTopic("jobs", 1))
+	ops := connectWith(t, r.Addr, "ops")
+	ops.expect(201, "PUT "+pushEndpoint+` {"remote":"r"}`)
+	file.replace("read+", "view+")
+	r.Reload()
+	ops.expect(403, "PUT "+pushEndpoint+` {"remote":"r"}`)
+	r.await(pushEndpoint, `"state":"failing"`, noRights)
+}
