@@ -524,9 +524,9 @@ func (r *Request) Subjects() []*engine.Subject {
 }
 
 // SchemaIDs returns a test of whether a schema is a version, deleted or not, of a subject whose schemas the token may
-// read. With only, the test knows no other ids than those.
+// read. With only, the test knows no other ids than those. Any role will do, since producers fetch schemas too.
 func (r *Request) SchemaIDs(only ...uint32) func(id uint32) bool {
-	r = r.As(auth.Read)
+	r = r.As(auth.Any)
 	if !r.HasPrefix() {
 		return func(uint32) bool { return true }
 	}
@@ -544,11 +544,11 @@ func (r *Request) SchemaIDs(only ...uint32) func(id uint32) bool {
 	return func(id uint32) bool { return found[id] }
 }
 
-// needsSchemasOf reports whether the token may read a subject, or a topic that the subject may describe. Serializers
+// needsSchemasOf reports whether the token can access a subject, or a topic that it may describe. Serializers
 // name it TOPIC-key, TOPIC-value or TOPIC-RECORD, or else after the record alone, for any topic of their tenant.
 func (r *Request) needsSchemasOf(subject string) bool {
 	dash := strings.LastIndexByte(subject, '-')
-	if r.subjectRoles(subject)&auth.Read != 0 || (dash > 0 && r.CanAccess(subject[:dash])) {
+	if r.subjectRoles(subject) != 0 || (dash > 0 && r.CanAccess(subject[:dash])) {
 		return true
 	}
 	if strings.HasSuffix(subject, "-key") || strings.HasSuffix(subject, "-value") {

@@ -692,7 +692,7 @@ paths:
       operationId: getSchema
       tags: [queries]
       summary: Show a schema
-      description: A token with a prefix gets 403 unless it may read a subject of the schema, or a topic that one describes. `/docs/reference-schemas` has the rule.
+      description: A token with a prefix gets 403 unless it has a role for a subject of the schema, or for a topic that one describes. `/docs/reference-schemas` has the rule.
       x-role: read
       parameters:
         - {name: schema, in: path, required: true, description: its id, schema: {type: integer, format: int64, minimum: 1}}
@@ -736,7 +736,7 @@ paths:
         A stored schema includes what it refers to. Avro comes back as one text. The other types come back with references to
         subjects such as `@7`, whose versions are the files of schema 7. Protobuf's imported files lose their comments.
 
-        A token with a prefix gets 403 unless it may read a subject of the schema, or a topic that one describes.
+        A token with a prefix gets 403 unless it has a role for a subject of the schema, or for a topic that one describes.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/registry_schema'

@@ -156,7 +156,7 @@ func (r *Request) fileOf(subject, version string) (*engine.Schema, int, error) {
 func (r *Request) referenced(ref reference) (*engine.Schema, error) {
 	version := strconv.Itoa(ref.Version)
 	if !strings.HasPrefix(ref.Subject, filesPrefix) {
-		name, err := r.As(auth.Read).SubjectName(ref.Subject) // the new schema will show what it refers to
+		name, err := r.As(auth.Any).SubjectName(ref.Subject) // any role for a subject gives its schemas
 		if err != nil {
 			return nil, err
 		}

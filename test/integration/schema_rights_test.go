@@ -67,3 +67,17 @@ func TestATenantReadsOnlyTheSchemasOfItsTopics(t *testing.T) {
 	as("other").expect(403, "GET /registry/subjects/@9/versions/1")
 	as("other").expect(403, "POST /registry/subjects/other.x-value"+refers)
 }
+
+func TestAProducerKeepsTheSchemasOfWhatItWrites(t *testing.T) {
+	t.Parallel()
+	file := newTokenFile(t, "billing@view=orders,write=invoices\nci@write/shop.\n")
+	s := servertest.Start(t, servertest.Options{Env: file.env()})
+	billing, ci := connectWith(t, s.Addr, "billing"), connectWith(t, s.Addr, "ci")
+	const proto = `/versions {"schemaType":"PROTOBUF","schema":"syntax = \"proto3\"; `
+	ci.expect(200, "POST /registry/subjects/money.proto"+proto+`message Money {}"}`)
+	ci.expect(200, "POST /registry/subjects/shop.orders-value"+proto+`import \"money.proto\"; message Order {}",`+
+		`"references":[{"name":"money.proto","subject":"money.proto","version":1}]}`)
+	billing.expectText(200, "POST /registry/subjects/invoices-value"+proto+`message Invoice {}"}`, `"id":3`)
+	billing.expect(200, "GET /registry/schemas/ids/3")
+	billing.expect(403, "GET /registry/schemas/ids/2")
+}
