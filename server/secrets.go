@@ -33,7 +33,7 @@ type secrets struct {
 	logger        *slog.Logger
 	clock         clock.Clock
 	tokens        *auth.Holder
-	tokensChanged func()       // is set before the first reload
+	tokensChanged func()       // tells the broker, once there is one
 	https         *keyPair     // nil: no TLS for clients
 	nodes         *raftlog.TLS // nil: none between nodes
 
@@ -50,6 +50,7 @@ type secrets struct {
 // loadSecrets loads all but the certificates between nodes, which are added once Raft has started.
 func loadSecrets(o *Options, tokens *auth.Holder) (s *secrets, err error) {
 	s = &secrets{c: &o.Config, fs: o.OtherFS, files: o.files(), logger: o.Logger, clock: o.Clock, tokens: tokens}
+	s.tokensChanged = func() {}
 	if err := s.loadOutgoing(o); err != nil {
 		return nil, SettingsError{err}
 	}
