@@ -11,8 +11,8 @@ import (
 )
 
 // Buffers and caches have their shares of the budget. What clients store has none: keys, topics, delayed jobs and the
-// like draw on one heap until that is full. Then whatever would add to them is refused. Plain messages add next to
-// nothing, so they keep flowing, and so does everything that deletes.
+// like draw on one heap until that is full. Then whatever would add to them is refused. Plain messages add only to
+// indexes that are thinned to fit, so they keep flowing, and so does everything that deletes.
 
 // MayGrow returns problem.MemoryFull if nothing may be stored that stays in memory. It is cheap.
 func (b *Broker) MayGrow() error {

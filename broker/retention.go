@@ -43,10 +43,10 @@ func (r *retention) retain(now int64) {
 	l := r.loop
 	l.checkMembership() // this is the one timer that every loop always has
 	r.logLosses(now)
-	relieved := r.freeMemory()
+	relieved, thinned := r.freeMemory(), r.thinSome()
 	l.broker.clock.updateLead()
 	pause := l.broker.options.retentionEvery()
-	if !r.retainSome() || !relieved {
+	if !r.retainSome() || !relieved || !thinned {
 		pause = int64(retentionStep)
 	} else if r.mayRest() {
 		pause *= retentionRest
@@ -95,6 +95,24 @@ func (r *retention) retainSome() (done bool) {
 	_, done = l.shard.Floors().Retain(c.batch, retentionCommands)
 	l.net.WakeAt(l.net.Now()) // the next turn submits it
 	return done
+}
+
+// thinSome keeps the partitions' sparse indexes within their memory. It returns false if there are topics left to check.
+func (r *retention) thinSome() (done bool) {
+	l, limit := r.loop, r.loop.broker.options.IndexBytes
+	if limit == nil || !l.mayMaintain() {
+		return true
+	}
+	bytesMax := limit()
+	if !l.engine.IndexesExceed(bytesMax) {
+		return true
+	}
+	c, err := l.batches.batchFor(aof.NoWrites, retentionBytes)
+	if err != nil {
+		return err != ErrStall
+	}
+	l.net.WakeAt(l.net.Now()) // the next turn submits it
+	return l.shard.Floors().Thin(c.batch, bytesMax, retentionCommands)
 }
 
 // SetRetention changes the policy of a partition, a topic, a pattern or all topics, and returns the resulting policy.

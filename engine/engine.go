@@ -101,6 +101,7 @@ type Engine struct {
 	streams Streams
 
 	indexMemory, offsetMemory, producerMemory, writerMemory topicTally
+	indexCount                                              topicTally // of sparse indexes, not of bytes
 
 	compressedUsed atomic.Bool // see CompressedInUse
 }

@@ -34,6 +34,7 @@ const (
 	chunkBytesMin       = 4 << 10   // a rocket partition's first block of memory
 	chunkBytesMax       = 256 << 10 // and the largest, but for a message that is larger
 	indexMarksMax       = 512       // marks of one partition: 12 KiB
+	indexMarksLeast     = 10        // a partition's share, however many there are
 	indexParts          = 64        // what lies between two marks is about this part of all that is kept
 	indexBytesMin       = 4096      // bytes between two marks, at least
 	indexTimeMinMs      = 1000      // or milliseconds, at least

@@ -73,6 +73,9 @@ func (m *Manifest) memoryBytes() int64 {
 // countIndex is called when the partition's sparse index may have changed.
 func (p *Partition) countIndex() {
 	l := p.index
+	if l.counted == 0 {
+		p.owner.engine.indexCount.add(p, 1)
+	}
 	if size := indexBytes + len(l.marks)*markBytes + len(l.delays)*delaySpanBytes; size != l.counted {
 		p.owner.engine.indexMemory.add(p, size-l.counted)
 		l.counted = size
@@ -219,6 +222,7 @@ func (y *topicTally) add(p *Partition, bytes int) {
 // dropTallies must follow the marking of the topic's partitions as deleted, so that no loop adds to it again.
 func (e *Engine) dropTallies(t *Topic) {
 	e.indexMemory.drop(t)
+	e.indexCount.drop(t)
 	e.offsetMemory.drop(t)
 	e.producerMemory.drop(t)
 	e.writerMemory.drop(t)

@@ -20,6 +20,7 @@ type Floors struct {
 	pending  map[*Partition]pendingFloor
 	excesses map[*Partition]excess
 	cursor   uint32 // id of the last topic that Retain looked at
+	thinned  uint32 // likewise for Thin
 
 	diskFull    bool // see SetDiskFull
 	marksStarts bool // see SetMarksStarts
@@ -94,6 +95,9 @@ func (p *Partition) applyFloor(sec section) error {
 	if p.rocket != nil {
 		return fmt.Errorf("floor of a rocket topic: %w", ErrDiverged)
 	}
+	if sec.Base == 0 {
+		return p.applyThinning(binary.LittleEndian.Uint64(sec.Body))
+	}
 	at := Mark{sec.Base, binary.LittleEndian.Uint64(sec.Body)}
 	if c, ok := p.owner.floors.pending[p]; ok && c.at.Offset <= at.Offset {
 		delete(p.owner.floors.pending, p)
@@ -138,7 +142,7 @@ func (fl *Floors) dropDeleted() {
 // prepareFloor corrects the count of bytes below a floor, where the partition's own count lacks missing messages.
 func (v *Salvager) prepareFloor(p *Partition, sec *section) error {
 	v.skip(p, sec.Base)
-	if v.skipped[p] {
+	if v.skipped[p] && sec.Base > 0 { // a thinning has no bytes
 		bytes := p.index.below(sec.Base).bytes
 		if sec.Base == p.Next() {
 			bytes = p.index.total

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"iter"
 	"slices"
 	"sort"
 )
@@ -24,7 +25,7 @@ type mark struct {
 // A mark is added before a section of records once enough bytes or time have accumulated since the last one: a 64th of
 // what is retained, but at least 4 KiB or a second. Marks get further apart as a partition grows, and when there are
 // 512 the old ones are thinned by the same rule. So a sparse index takes at most 12 KiB, and is accurate to about one
-// and a half percent of what is retained.
+// and a half percent of what is retained, unless there are too many partitions for that (retention_thin.go).
 //
 // Rejected: the log's own index of segments and sections. Its sizes include more than records, it changes when segments
 // are rewritten, and each node would have to read its disk.
@@ -64,9 +65,10 @@ func (l *sparseIndex) add(offset, size, timeMs uint64) {
 	}
 	last := l.last()
 	if offset > last.offset &&
-		(l.total-last.bytes >= l.bytesApart() || max(l.lastMs, timeMs)-last.timeMs >= l.timeApart()) {
+		(l.total-last.bytes >= l.bytesApart(indexParts) ||
+			max(l.lastMs, timeMs)-last.timeMs >= l.timeApart(indexParts)) {
 		if len(l.marks) >= indexMarksMax {
-			l.dropCloseMarks()
+			l.dropCloseMarks(indexParts, indexMarksMax)
 		}
 		l.marks = append(l.marks, mark{offset, l.total, l.lastMs})
 	}
@@ -82,26 +84,33 @@ func (l *sparseIndex) last() mark {
 	return l.floor
 }
 
-func (l *sparseIndex) bytesApart() uint64 {
-	return max(indexBytesMin, (l.total-l.floor.bytes)/indexParts)
+func (l *sparseIndex) bytesApart(parts uint64) uint64 {
+	return max(indexBytesMin, (l.total-l.floor.bytes)/parts)
 }
 
-func (l *sparseIndex) timeApart() uint64 {
-	return max(indexTimeMinMs, (l.lastMs-l.floor.timeMs)/indexParts)
+func (l *sparseIndex) timeApart(parts uint64) uint64 {
+	return max(indexTimeMinMs, (l.lastMs-l.floor.timeMs)/parts)
 }
 
-// dropCloseMarks leaves out marks whose neighbours are near enough without them.
-func (l *sparseIndex) dropCloseMarks() {
-	bytes, time := l.bytesApart(), l.timeApart()
-	kept := make([]mark, 0, indexMarksMax)
-	below := l.floor
-	for i, m := range l.marks[:len(l.marks)-1] {
-		if above := l.marks[i+1]; above.bytes-below.bytes > bytes || above.timeMs-below.timeMs > time {
-			kept = append(kept, m)
-			below = m
+// spread leaves out the marks without which their neighbours are at most one of so many parts apart.
+func (l *sparseIndex) spread(parts uint64) iter.Seq[mark] {
+	return func(yield func(mark) bool) {
+		bytes, time := l.bytesApart(parts), l.timeApart(parts)
+		below := l.floor
+		for i, m := range l.marks[:len(l.marks)-1] {
+			if above := l.marks[i+1]; above.bytes-below.bytes > bytes || above.timeMs-below.timeMs > time {
+				if !yield(m) {
+					return
+				}
+				below = m
+			}
 		}
+		yield(l.last())
 	}
-	l.marks = append(kept, l.last())
+}
+
+func (l *sparseIndex) dropCloseMarks(parts uint64, capacity int) {
+	l.marks = slices.AppendSeq(make([]mark, 0, capacity), l.spread(parts))
 	l.fitDelays()
 }
 

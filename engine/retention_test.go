@@ -291,7 +291,7 @@ func TestSparseIndexIsThinnedOut(t *testing.T) {
 		l.add(i, n, timeMs)
 		size += n
 		truth = append(truth, mark{i + 1, size, timeMs})
-		apart, apartMs = max(apart, l.bytesApart()), max(apartMs, l.timeApart())
+		apart, apartMs = max(apart, l.bytesApart(indexParts)), max(apartMs, l.timeApart(indexParts))
 		if len(l.marks) > indexMarksMax {
 			t.Fatal(len(l.marks), "marks at", i)
 		}

@@ -2,6 +2,7 @@ package server
 
 import (
 	"log/slog"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -52,4 +53,20 @@ func (s *Server) cacheLimit() int64 {
 		return recordcache.BytesMax
 	}
 	return max(limit-s.storedBytes(), 0) + limit/8
+}
+
+// storedBytesLeast is below the limit of any node that has the recommended memory.
+const storedBytesLeast = 32 << 20
+
+// indexLimit gives the partitions' sparse indexes a quarter of what clients may store. A follower may have less memory
+// than its leader, and tells only that it is full. Its limit is then about what is stored.
+func (s *Server) indexLimit() int64 {
+	limit := s.store.memory.limit
+	if limit == 0 {
+		limit = math.MaxInt64
+	}
+	if s.store.memoryFull() {
+		limit = min(limit, max(s.storedBytes(), storedBytesLeast))
+	}
+	return limit / 4
 }

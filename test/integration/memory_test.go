@@ -244,3 +244,29 @@ func TestMemoryIsFullByWhatIsStored(t *testing.T) {
 	}
 	testkit.Eventually(t, "there is room again", func() bool { return !each("PUT", 0) })
 }
+
+// No produce is refused for the marks that it adds to its partition's index, though no topic has a policy.
+func TestSteadyProducesToManyPartitionsDoNotFillTheMemory(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	const topics, partitions, seconds = 6, 1000, 50
+	s := servertest.Start(t, servertest.Options{Args: []string{"--memory-limit=64MiB"}})
+	c := s.Connect(t)
+	var lines strings.Builder
+	for key := range 2 * partitions {
+		fmt.Fprintf(&lines, `{"key":"%d","value":1}`+"\n", key)
+	}
+	for i := range topics {
+		c.MustDo(t, "POST", "/broker/topics", fmt.Sprintf(`{"name":"t%d","partitions":%d}`, i, partitions))
+	}
+	e := s.Broker().Engine()
+	empty := e.TopicBytes()
+	for range seconds {
+		for i := range topics {
+			c.MustDo(t, "POST", fmt.Sprintf("/broker/topics/t%d/produce-ndjson?envelope=1&route=key", i), lines.String())
+		}
+		s.Pass(time.Second)
+	}
+	share := int64(cleanerMetric(t, s, "ayder_memory_stored_limit_bytes")) / 4
+	testkit.Eventually(t, "the indexes fit their share", func() bool { return e.TopicBytes()-empty <= share })
+}
