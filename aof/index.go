@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sort"
 	"sync"
+	"sync/atomic"
 
 	"ayder/aof/internal/format"
 	"ayder/internal/record"
@@ -21,6 +22,7 @@ type stream struct {
 	spans    []span // in offset order, and in log order
 	messages uint64
 	bytes    uint64
+	allRuns  *atomic.Int64 // index.runs
 }
 
 // find returns the span that holds offset, or the first one after it.
@@ -59,6 +61,7 @@ func (st *stream) add(seg *segment, sec *record.Section, pos int64) bool {
 	}
 	if n == 0 || st.spans[n-1].seg != seg {
 		st.spans = append(st.spans, span{seg, seg.NewRun(sec.Stream)})
+		st.allRuns.Add(1)
 		n++
 	}
 	st.spans[n-1].run.Add(sec, pos)
@@ -75,6 +78,7 @@ func (st *stream) attach(seg *segment, r *format.StreamRun) bool {
 		return false
 	}
 	st.spans = append(st.spans, span{seg, r})
+	st.allRuns.Add(1)
 	st.messages += r.Messages
 	st.bytes += r.Bytes
 	return true
@@ -99,6 +103,7 @@ func (st *stream) replace(olds []*format.StreamRun, with []span) {
 		st.bytes += sp.run.Bytes
 	}
 	st.spans = slices.Replace(st.spans, i, i+len(olds), with...)
+	st.allRuns.Add(int64(len(with) - len(olds)))
 }
 
 // index is the map of streams.
@@ -118,7 +123,12 @@ func (st *stream) replace(olds []*format.StreamRun, with []span) {
 type index struct {
 	mu      sync.RWMutex
 	streams map[record.Stream]*stream
+	runs    atomic.Int64 // of all streams; only read as an estimate
 }
+
+// IndexBytes estimates the heap that the index takes for each stream's part of each segment or summary. Any goroutine
+// may ask, and it takes no lock.
+func (l *Log) IndexBytes() int64 { return l.index.runs.Load() * runBytes }
 
 func newIndex() *index { return &index{streams: make(map[record.Stream]*stream)} }
 
@@ -139,7 +149,7 @@ func (x *index) getOrAdd(s record.Stream) *stream {
 	defer x.mu.Unlock()
 	st := x.streams[s]
 	if st == nil {
-		st = new(stream)
+		st = &stream{allRuns: &x.runs}
 		x.streams[s] = st
 	}
 	return st

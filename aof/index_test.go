@@ -9,11 +9,11 @@ import (
 )
 
 func TestOffsetsOfAStreamMustGrow(t *testing.T) {
-	var st stream
+	var st *stream
 	seg := &segment{Segment: &format.Segment{}}
 	sec := record.Section{Type: record.SectionRecords, Base: 10, Count: 5}
 	for base, want := range map[uint64]bool{14: false, 0: false, 10: false} {
-		st = stream{}
+		st = newIndex().getOrAdd(record.Stream{})
 		st.add(seg, &sec, 0)
 		next := sec
 		next.Base = base
@@ -33,7 +33,7 @@ func TestOffsetsOfAStreamMustGrow(t *testing.T) {
 }
 
 func TestFindReturnsTheSpanThatHoldsOrFollows(t *testing.T) {
-	var st stream
+	st := newIndex().getOrAdd(record.Stream{})
 	for _, r := range []*format.StreamRun{{First: 5, Next: 10}, {First: 10, Next: 20}, {First: 30, Next: 40}} {
 		st.attach(&segment{}, r)
 	}
@@ -94,7 +94,7 @@ func TestImageReleasedTwiceIsABug(t *testing.T) {
 func TestSidecarOfAGoneSegment(t *testing.T) {
 	l := &Log{fs: OS(), dir: t.TempDir(), o: Options{}.withDefaults()}
 	s := &segment{Segment: format.NewSegment(format.SegmentHeader{}, format.SegmentPath(l.dir, 1), 1)}
-	new(stream).add(s, &record.Section{Type: record.SectionRecords, Count: 1}, BlockBytes)
+	newIndex().getOrAdd(record.Stream{}).add(s, &record.Section{Type: record.SectionRecords, Count: 1}, BlockBytes)
 	s.Note(1, BlockBytes, 2*BlockBytes, 0)
 	c := format.EncodeSidecar(s.Segment)
 	s.side.Store(c)

@@ -99,6 +99,8 @@ const (
 	readAheadMax           = 1 << 20         // its reads while it goes on in sequence
 	entriesPerLock         = 32              // index entries a reader copies out at once
 	summaryRunsMin         = 1024            // that a summary must replace
+	summarySegmentsMin     = 4               // that a summary has, however many runs that is
+	runBytes               = 112             // of heap for a run, with its places in lists
 	summarizeEvery         = 16              // segments that a start attaches between two looks for summaries to make
 	sidecarsMax            = 1024            // open at a time
 	imagesKept             = 1               // images kept mapped for the next spare

@@ -64,6 +64,9 @@ type Options struct {
 	Refillable bool
 	// LowMemory trades speed for memory (lowmemory.go). TailBytes then counts only segments that are in use.
 	LowMemory bool
+	// SummaryBytes limits the index of the segments that one summary replaces. That much is on the heap before the
+	// summary is made, and again when it is expanded. 0: no limit.
+	SummaryBytes int64
 	// Unpaced has background work run at full speed. It is for tests in virtual time, which stands still while a
 	// goroutine waits for the lock of one that rests.
 	Unpaced bool

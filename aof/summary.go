@@ -49,21 +49,34 @@ func (l *Log) checkpointedSegments() []*segment {
 func (l *Log) summarizeAmong(segs []*segment) {
 	for from, to := 0, 0; from < len(segs); from = max(to, from+1) {
 		runs := 0
-		for to = from; to < len(segs) && to-from < l.o.summarySegments && segs[to].summarizable(); to++ {
+		for to = from; to < len(segs) && !l.fillsSummary(to-from, runs) && segs[to].summarizable(); to++ {
 			runs += segs[to].Streams()
 		}
-		complete := to-from == l.o.summarySegments || (to < len(segs) && segs[to].summary.Load() != nil)
+		complete := l.fillsSummary(to-from, runs) || (to < len(segs) && segs[to].summary.Load() != nil)
 		if !complete || runs < l.o.summaryRunsMin {
 			continue
 		}
 		// Rewriting merges segments, so summaries would get ever shorter if they were not merged too.
 		before := segs[max(from-1, 0)].summary.Load()
-		if before != nil && len(before.members)+to-from <= l.o.summarySegments && l.expandSummary(before) == nil &&
+		if before != nil && l.mayMerge(before, to-from, runs) && l.expandSummary(before) == nil &&
 			!slices.ContainsFunc(before.members, func(s *segment) bool { return !s.summarizable() }) {
 			from -= len(before.members)
 		}
 		l.addSummary(segs[from:to])
 	}
+}
+
+func (l *Log) fillsSummary(segments, runs int) bool {
+	return segments == l.o.summarySegments || (segments >= summarySegmentsMin && l.exceedsSummaryBytes(runs))
+}
+
+// mayMerge takes each member of y to have all of its streams.
+func (l *Log) mayMerge(y *summary, segments, runs int) bool {
+	return len(y.members)+segments <= l.o.summarySegments && !l.exceedsSummaryBytes(len(y.members)*len(y.Runs)+runs)
+}
+
+func (l *Log) exceedsSummaryBytes(runs int) bool {
+	return l.o.SummaryBytes > 0 && int64(runs)*runBytes > l.o.SummaryBytes
 }
 
 func (s *segment) summarizable() bool {

@@ -44,6 +44,18 @@ func TestSummariesChangeNothingForReaders(t *testing.T) {
 	r.mustBeWhole()
 }
 
+func TestSummariesOfManyRunsAreMadeEarly(t *testing.T) {
+	r := replica(t, rigSegment)
+	before := r.log.IndexBytes()
+	r.o.Summaries(64)
+	r.o.SummaryBytes = 1
+	r.reopen()
+	mustEqual(t, r.summaries(), []string{r.summary(1)})
+	runs, _ := r.log.Held()
+	mustEqual(t, r.log.IndexBytes()*int64(runs+6), before*int64(runs)) // two streams, in one place instead of four
+	r.mustBeWhole()
+}
+
 func TestSeekingByTimeThroughSummaries(t *testing.T) {
 	t.Parallel()
 	t.Run("plain", func(t *testing.T) { seekThroughSummaries(t, func(*rig) {}) })

@@ -218,6 +218,9 @@ func (l *loop) mayAppend(x *exchange, p *engine.Partition) (err error) {
 	if err == nil && x.stored == nil && (x.delayed() || keyed || x.dedupes()) {
 		err = l.server.broker.MayGrow()
 	}
+	if err == nil && x.stored == nil {
+		err = l.server.broker.MayAddMessages(p)
+	}
 	return err
 }
 

@@ -263,7 +263,7 @@ func (op *Op) checkProduce(l *Loop) (err error) {
 		return err
 	}
 	p, m := op.partition, &op.Message
-	if m.DeliverAtMs != 0 {
+	if err = l.broker.MayAddMessages(p); err == nil && m.DeliverAtMs != 0 {
 		err = cmp.Or(l.broker.CheckDelay(p), l.broker.MayGrow())
 	}
 	if err == nil && op.Move != nil {

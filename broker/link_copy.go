@@ -121,6 +121,9 @@ func (c *Call) appendCopies(l *Loop, t *engine.Topic, copies []Copy) (cmd comman
 		if err = l.CheckMove(o.Into, o.Move); err == nil && o.Delayed {
 			err = c.broker.MayGrow()
 		}
+		if err == nil && o.Count > 0 {
+			err = c.broker.MayAddMessages(o.Into)
+		}
 		if err != nil {
 			return cmd, err
 		}

@@ -11,13 +11,22 @@ import (
 )
 
 // Buffers and caches have their shares of the budget. What clients store has none: keys, topics, delayed jobs and the
-// like draw on one heap until that is full. Then whatever would add to them is refused. Plain messages add only to
-// indexes that are thinned to fit, so they keep flowing, and so does everything that deletes.
+// like draw on one heap until that is full. Then whatever would add to them is refused. Plain messages add little, so
+// they keep flowing until the log's index has no room either. Everything that deletes always does.
 
 // MayGrow returns problem.MemoryFull if nothing may be stored that stays in memory. It is cheap.
 func (b *Broker) MayGrow() error {
 	if full := b.options.MemoryFull; full != nil && full() {
 		b.wakeRetention() // which frees memory
+		return b.errMemoryFull()
+	}
+	return nil
+}
+
+// MayAddMessages returns problem.MemoryFull if the log's index has no room for messages of clients and links. Pipelines
+// and dead letters do not ask: they end when their input does, and retention may be waiting for them.
+func (b *Broker) MayAddMessages(p *engine.Partition) error {
+	if full := b.options.FullForMessages; full != nil && full() && !p.Rocket() {
 		return b.errMemoryFull()
 	}
 	return nil

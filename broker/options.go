@@ -46,6 +46,8 @@ type Options struct {
 	PipelineBytes int64       // what the states of all pipelines may take together; 0: no limit
 	UploadBytes   int64       // what the large requests of writers may hold together; 0: no limit
 	RunnersFit    int         // how many runners there is memory for; 0: engine.RunnersMax
+	// FullForMessages says that even plain messages do not fit the memory. Every produce asks. It may be nil.
+	FullForMessages func() bool
 	// IndexBytes returns what the partitions' sparse indexes may take together. It must not block. Nil means no limit.
 	IndexBytes func() int64
 	// ExplainMemory returns the message of problem.MemoryFull. The loops call it, so it must not block. It may be nil.

@@ -43,7 +43,7 @@ const (
 )
 
 // partitionUseBytes is what a partition takes besides once it has messages: its rows in the log's index, and its copy
-// during a checkpoint. That counts from the start, because no produce is refused for it.
+// during a checkpoint. That counts from the start, because produces go on while memory is full.
 const partitionUseBytes = 650
 
 // TopicBytes is for topics and their partitions, with their sparse indexes, tier rules and manifests.

@@ -7,7 +7,7 @@ import (
 	"ayder/internal/record"
 )
 
-// No produce is refused for the marks that it adds, so the sparse indexes of many partitions could outgrow any memory.
+// Produces go on while memory is full, so the sparse indexes of many partitions could outgrow it.
 // The leader therefore has them thinned. Only it knows the budget, and a shard cannot tell how many partitions the
 // others had at some point of the log. So each thinning is a command in its partition, and all nodes keep the same
 // marks.

@@ -398,6 +398,9 @@ func (w *write) append(l *broker.Loop) (*record.Batch, broker.Concern, error) {
 // appender finds space for the batch, in the form in which it is stored.
 func (w *write) appender(l *broker.Loop) (broker.Appender, error) {
 	s, b := w.loop.server, &w.batch
+	if err := s.broker.MayAddMessages(w.partition); err != nil {
+		return broker.Appender{}, err
+	}
 	switch {
 	case w.compressed.Count == 0:
 	case s.broker.Compresses(s.broker.Engine().TopicByID(w.partition.Stream().Topic)):

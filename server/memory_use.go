@@ -79,6 +79,13 @@ var storedKinds = []memoryKind{
 	},
 }
 
+// logIndexKind has no limit of its own. It is what refuses messages; see memoryLimit.countLogIndex.
+var logIndexKind = memoryKind{
+	label: "log_index", noun: "the log's index of each partition in each segment",
+	advice: "delete old messages or topics, and write to fewer partitions",
+	bytes:  func(s *Server) int64 { return s.store.log.IndexBytes() },
+}
+
 // workingKinds are what the server holds for its own work. Each has its own bound, and no refusal would shrink it.
 var workingKinds = []memoryKind{
 	{label: "backup", bytes: func(s *Server) int64 { return s.store.archiveMemory() }},
@@ -117,13 +124,16 @@ func (s *Server) storedUse() (use memoryUse) {
 	for i := range storedKinds {
 		use = append(use, memoryPart{&storedKinds[i], storedKinds[i].bytes(s)})
 	}
+	if s.store.memory.crowded.Load() {
+		use = append(use, memoryPart{&logIndexKind, logIndexKind.bytes(s)})
+	}
 	return use.sorted()
 }
 
 // heldByLabel has all kinds, and the rest of the heap as "other". That may have been measured before they grew.
 func (s *Server) heldByLabel() map[string]int64 {
 	sizes, other := map[string]int64{}, s.o.MemoryHeld()
-	for _, kind := range slices.Concat(storedKinds, workingKinds) {
+	for _, kind := range slices.Concat(storedKinds, workingKinds, []memoryKind{logIndexKind}) {
 		sizes[kind.label] = kind.bytes(s)
 		other -= sizes[kind.label]
 	}
@@ -165,9 +175,13 @@ func (use memoryUse) advice() string {
 }
 
 func (use memoryUse) problem() health.Problem {
+	refused := "new keys, topics and delayed jobs"
+	if slices.ContainsFunc(use, func(part memoryPart) bool { return part.memoryKind == &logIndexKind }) {
+		refused = "new messages, keys and topics"
+	}
 	return health.Problem{
 		Kind: health.MemoryFull, Advice: use.advice(),
-		Reason: "its memory is full, so new keys, topics and delayed jobs are refused; it holds " + use.describe(),
+		Reason: "its memory is full, so " + refused + " are refused; it holds " + use.describe(),
 	}
 }
 

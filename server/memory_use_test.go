@@ -35,6 +35,7 @@ func TestTheLargestKindsOfMemoryAreNamed(t *testing.T) {
 
 func TestMemoryIsFullUntilATenthIsFree(t *testing.T) {
 	m := &memoryLimit{limit: 100, logger: slog.New(slog.DiscardHandler), forced: func() bool { return false }}
+	m.logIndex = func() int64 { return 0 }
 	for i, step := range []struct {
 		stored int64
 		full   bool
@@ -43,6 +44,20 @@ func TestMemoryIsFullUntilATenthIsFree(t *testing.T) {
 		m.countAt.Store(0)
 		if m.full() != step.full {
 			t.Errorf("step %d: with %d bytes stored, full is %v", i, step.stored, !step.full)
+		}
+	}
+}
+
+func TestMessagesAreRefusedOnlyForTheLogsIndex(t *testing.T) {
+	m := &memoryLimit{limit: 100, logger: slog.New(slog.DiscardHandler), forced: func() bool { return false }}
+	for i, step := range []struct {
+		stored, index int64
+		refused       bool
+	}{{200, 19, false}, {100, 49, false}, {100, 50, true}, {10, 125, true}, {10, 124, false}, {10, 139, false}} {
+		m.stored, m.logIndex = func() int64 { return step.stored }, func() int64 { return step.index }
+		m.countAt.Store(0)
+		if m.fullForMessages() != step.refused || m.full() != (step.refused || step.stored >= 100) {
+			t.Errorf("step %d: %+v", i, step)
 		}
 	}
 }

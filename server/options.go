@@ -193,7 +193,7 @@ func (s *Server) brokerOptions() broker.Options {
 		ClockNotes:    st.loadClockNotes(), KeepClockNotes: st.keepClockNotes, UploadBytes: c.UploadBytes,
 		TagTopics: s.servesKafka(), RestoredTo: st.restoredTo(), CompressBatches: c.CompressBatches != "off",
 		RunnersFit: broker.RunnersFor(c.HeapBytes()), ExplainMemory: s.explainMemory, Version: s.o.raftVersion(),
-		IndexBytes: s.indexLimit,
+		IndexBytes: s.indexLimit, FullForMessages: st.memory.fullForMessages,
 	}
 	o.Runners = map[string]broker.RunFunc{
 		broker.ScheduleKind: broker.RunSchedule, push.Kind: s.secrets.push.Run, link.Kind: s.secrets.links.Run,

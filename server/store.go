@@ -108,6 +108,7 @@ func openOnce(o *Options, slowLog *slow.Log) (*store, error) {
 		Slow: slowLog, OnCommit: st.wrote, KnownCommitted: max(st.engine.Reach(), st.installed),
 		ExpandedBytes:     min(c.Budget().Share(2*aof.ExpandedBytesDefault), aof.ExpandedBytesDefault),
 		CompressedBatches: st.engine.CompressedInUse,
+		SummaryBytes:      c.StoredBytes() / 4,
 	}
 	replay := st.engine.ApplyReplay
 	if c.HA != nil {

@@ -245,28 +245,77 @@ func TestMemoryIsFullByWhatIsStored(t *testing.T) {
 	testkit.Eventually(t, "there is room again", func() bool { return !each("PUT", 0) })
 }
 
-// No produce is refused for the marks that it adds to its partition's index, though no topic has a policy.
-func TestSteadyProducesToManyPartitionsDoNotFillTheMemory(t *testing.T) {
-	testkit.Slow(t)
-	t.Parallel()
-	const topics, partitions, seconds = 6, 1000, 50
-	s := servertest.Start(t, servertest.Options{Args: []string{"--memory-limit=64MiB"}})
-	c := s.Connect(t)
-	var lines strings.Builder
-	for key := range 2 * partitions {
-		fmt.Fprintf(&lines, `{"key":"%d","value":1}`+"\n", key)
+// wideTopics is a small server with topics of a thousand partitions.
+type wideTopics struct {
+	*servertest.Server
+	c     *testkit.Client
+	lines []byte // for most partitions of one
+}
+
+func startWideTopics(t *testing.T, topics int, args ...string) *wideTopics {
+	w := &wideTopics{Server: servertest.Start(t, servertest.Options{Args: args})}
+	w.c = w.Connect(t)
+	for key := range 2000 {
+		w.lines = fmt.Appendf(w.lines, `{"key":"%d","value":1}`+"\n", key)
 	}
 	for i := range topics {
-		c.MustDo(t, "POST", "/broker/topics", fmt.Sprintf(`{"name":"t%d","partitions":%d}`, i, partitions))
+		w.c.MustDo(t, "POST", "/broker/topics", fmt.Sprintf(`{"name":"t%d","partitions":1000}`, i))
 	}
-	e := s.Broker().Engine()
+	return w
+}
+
+func (w *wideTopics) produce(topic int) (testkit.Response, error) {
+	return w.c.Do("POST", fmt.Sprintf("/broker/topics/t%d/produce-ndjson?envelope=1&route=key", topic), w.lines)
+}
+
+// Each produce adds a mark to its partition's sparse index, though no topic has a policy.
+func TestTheMarksOfManyPartitionsKeepToTheirShare(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	const topics, seconds = 4, 40
+	w := startWideTopics(t, topics, "--memory-limit=32MiB", "--segment-bytes=16MiB")
+	e := w.Broker().Engine()
 	empty := e.TopicBytes()
 	for range seconds {
 		for i := range topics {
-			c.MustDo(t, "POST", fmt.Sprintf("/broker/topics/t%d/produce-ndjson?envelope=1&route=key", i), lines.String())
+			testkit.Must(t, testkit.Succeeded(w.produce(i)))
 		}
-		s.Pass(time.Second)
+		w.Pass(time.Second)
 	}
-	share := int64(cleanerMetric(t, s, "ayder_memory_stored_limit_bytes")) / 4
-	testkit.Eventually(t, "the indexes fit their share", func() bool { return e.TopicBytes()-empty <= share })
+	share := int64(cleanerMetric(t, w.Server, "memory_stored_limit_bytes")) / 4
+	testkit.Eventually(t, "the marks fit their share", func() bool { return e.TopicBytes()-empty <= share })
+}
+
+func TestProducesAreRefusedWhileTheLogsIndexHasNoRoom(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	const topics = 16
+	w := startWideTopics(t, topics, "--memory-limit=32MiB", "--segment-bytes=4MiB", "--body-bytes=128KiB")
+	for i := 0; ; i++ {
+		r, err := w.produce(i % topics)
+		if isMemoryFull(r, err) {
+			break
+		}
+		if testkit.Must(t, testkit.Succeeded(r, err)); i == 100*topics {
+			t.Fatal("no produce is refused")
+		}
+	}
+	testkit.Eventually(t, "a refusal names the index", func() bool { // an explanation serves for a second
+		r, _ := w.produce(0)
+		return bytes.Contains(r.Body, []byte("the log's index"))
+	})
+	w.HoldBackground() // or a summary might make room
+	for _, call := range [][2]string{
+		{"/broker/topics/t0/produce", "1"},
+		{"/broker/atomic", `{"ops":[{"produce":{"topic":"t0","value":"1"}}]}`},
+	} {
+		if r, err := w.c.Do("POST", call[0], []byte(call[1])); !isMemoryFull(r, err) {
+			t.Errorf("%v: %s, %v", call, &r, err)
+		}
+	}
+	w.c.MustDo(t, "POST", "/broker/commit", `{"topic":"t0","partition":0,"offset":0,"group":"g"}`)
+	for i := 1; i < topics; i++ {
+		w.c.MustDo(t, "DELETE", fmt.Sprint("/broker/topics/t", i), "")
+	}
+	testkit.Eventually(t, "produces go on", func() bool { return testkit.Succeeded(w.produce(0)) == nil })
 }
