@@ -547,17 +547,26 @@ func (r *Request) SchemaIDs(only ...uint32) func(id uint32) bool {
 // needsSchemasOf reports whether the token can access a subject, or a topic that it may describe. Serializers
 // name it TOPIC-key, TOPIC-value or TOPIC-RECORD, or else after the record alone, for any topic of their tenant.
 func (r *Request) needsSchemasOf(subject string) bool {
-	dash := strings.LastIndexByte(subject, '-')
-	if r.subjectRoles(subject) != 0 || (dash > 0 && r.CanAccess(subject[:dash])) {
+	if r.subjectRoles(subject) != 0 {
 		return true
 	}
+	dash := strings.LastIndexByte(subject, '-')
 	if strings.HasSuffix(subject, "-key") || strings.HasSuffix(subject, "-value") {
-		return false
+		return r.CanAccess(subject[:dash])
 	}
 	if topic, _, isImport := strings.Cut(subject, importsInfix); isImport {
 		return r.CanAccess(topic)
 	}
-	tenant := "" // the longest prefix under which some token could have registered it
+	// A dash within the tenant's prefix, or in the name of an imported file, ends no topic.
+	tenant := r.tenantOfSubject(subject)
+	if dash >= len(tenant) && !strings.HasSuffix(subject, ".proto") {
+		return r.CanAccess(subject[:dash])
+	}
+	return tenant != "" && r.CanAccessSome(tenant)
+}
+
+// tenantOfSubject is the longest prefix under which some token could have registered a subject.
+func (r *Request) tenantOfSubject(subject string) (tenant string) {
 	r.Scope.AnyToken([]string{subject}, func(gs auth.Grants) bool {
 		for _, g := range gs {
 			if g.Roles&auth.Write != 0 && !g.Exact && len(g.Name) > len(tenant) && strings.HasPrefix(subject, g.Name) {
@@ -566,7 +575,7 @@ func (r *Request) needsSchemasOf(subject string) bool {
 		}
 		return false
 	})
-	return tenant != "" && r.CanAccessSome(tenant)
+	return tenant
 }
 
 // ownSubject is where a schema goes that a token with a prefix registers without a subject. For others it is empty.
