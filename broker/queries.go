@@ -19,6 +19,7 @@ func (c *Call) Evaluate(t *eval.Task) (answer []byte, err error) {
 		return nil, err
 	}
 	t.Follower = c.Follower
+	t.CheckSchema = func(s *engine.Schema) error { return c.checkSchema(s, c.broker.formOf) }
 	ctx, cancel := context.WithTimeout(c.ctx, t.Timeout-time.Duration(netpoll.Now()-t.Began))
 	defer cancel()
 	err = c.broker.queryWorkers.Do(ctx, c.Scope, func(w *eval.Worker) (err error) {

@@ -20,19 +20,35 @@ type knownForm struct {
 	form schema.Form
 }
 
+// formFunc is the formOf of a Call, or of the Broker for whoever is on a worker already.
+type formFunc func(*engine.Schema) (schema.Form, error)
+
 func (c *Call) formOf(s *engine.Schema) (form schema.Form, err error) {
-	forms := &c.broker.forms
-	if known, has := forms.Load(s.ID); has && known.(knownForm).of == s {
-		return known.(knownForm).form, nil
+	if form, known := c.broker.knownFormOf(s); known {
+		return form, nil
 	}
-	err = c.onSchemaWorker(func() error {
-		form = schema.FormOf(eval.SchemaOf(s))
-		return nil
+	err = c.onSchemaWorker(func() (err error) {
+		form, err = c.broker.formOf(s)
+		return err
 	})
-	if err == nil && s.ID != 0 {
-		forms.Store(s.ID, knownForm{s, form})
-	}
 	return form, err
+}
+
+func (b *Broker) formOf(s *engine.Schema) (schema.Form, error) {
+	form, known := b.knownFormOf(s)
+	if !known {
+		form = schema.FormOf(eval.SchemaOf(s))
+	}
+	if !known && s.ID != 0 {
+		b.forms.Store(s.ID, knownForm{s, form})
+	}
+	return form, nil
+}
+
+func (b *Broker) knownFormOf(s *engine.Schema) (schema.Form, bool) {
+	stored, _ := b.forms.Load(s.ID)
+	known, _ := stored.(knownForm)
+	return known.form, known.of == s
 }
 
 // spelledAlike reports whether two results of ResolveSchema are equal, but for texts that are only kept to be shown.
@@ -114,7 +130,7 @@ func (c *Call) WritersID(id uint32, s *engine.Schema, registers bool) (_ uint32,
 // findNumbering returns the id that s has with another numbering than its own. If that is 0, full says whether s has
 // numberingsMax of them.
 func (c *Call) findNumbering(s *engine.Schema, wanted schema.Numbering) (id uint32, full bool, err error) {
-	others, err := c.otherNumberings(s)
+	others, err := otherNumberings(c.broker.Engine(), s, c.formOf)
 	var taken []schema.Numbering
 	for _, other := range others {
 		n := other.form.Numbering
@@ -130,11 +146,15 @@ func (c *Call) findNumbering(s *engine.Schema, wanted schema.Numbering) (id uint
 
 // StandsFor returns the id of s, and those for which WritersID may return it.
 func (c *Call) StandsFor(s *engine.Schema) ([]uint32, error) {
+	return standsFor(c.broker.Engine(), s, c.formOf)
+}
+
+func standsFor(e *engine.Engine, s *engine.Schema, formOf formFunc) ([]uint32, error) {
 	ids := []uint32{s.ID}
 	if s.Type != schema.Proto || s.Text != "" {
 		return ids, nil
 	}
-	others, err := c.otherNumberings(s)
+	others, err := otherNumberings(e, s, formOf)
 	for _, other := range others {
 		ids = append(ids, other.of.ID)
 	}
@@ -142,16 +162,16 @@ func (c *Call) StandsFor(s *engine.Schema) ([]uint32, error) {
 }
 
 // otherNumberings lists the stored schemas that differ from s only in their numbering.
-func (c *Call) otherNumberings(s *engine.Schema) (others []knownForm, err error) {
-	own, err := c.formOf(s)
+func otherNumberings(e *engine.Engine, s *engine.Schema, formOf formFunc) (others []knownForm, err error) {
+	own, err := formOf(s)
 	if err != nil {
 		return nil, err
 	}
-	for _, other := range c.broker.Engine().Schemas() {
+	for _, other := range e.Schemas() {
 		if other.Type != s.Type || other.Message != "" || len(other.DescriptorSet) != len(s.DescriptorSet) {
 			continue
 		}
-		form, err := c.formOf(other)
+		form, err := formOf(other)
 		if err != nil {
 			return nil, err
 		}

@@ -9,6 +9,7 @@ import (
 	"ayder/broker/eval"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/auth"
 	"ayder/internal/record"
 	"ayder/query/schema"
 )
@@ -27,17 +28,29 @@ func (c *Call) Schema(id uint32) (*engine.Schema, error) {
 	return s, c.CheckSchema(s)
 }
 
-// CheckSchema refuses a schema that the token may not read. Another numbering goes with the version that it stands for.
-func (c *Call) CheckSchema(s *engine.Schema) error {
-	if c.SchemaIDs(s.ID)(s.ID) {
+// CheckSchema refuses a schema that the token may not read.
+func (c *Call) CheckSchema(s *engine.Schema) error { return c.checkSchema(s, c.formOf) }
+
+// checkSchema has another numbering go with the version that it stands for.
+func (r *Request) checkSchema(s *engine.Schema, formOf formFunc) error {
+	if r.SchemaIDs(s.ID)(s.ID) {
 		return nil
 	}
-	ids, err := c.StandsFor(s)
-	if err != nil || slices.ContainsFunc(ids, c.SchemaIDs(ids...)) {
+	ids, err := standsFor(r.Engine, s, formOf)
+	if err != nil || (len(ids) > 1 && slices.ContainsFunc(ids, r.SchemaIDs(ids...))) {
 		return err
 	}
 	return problem.Forbidden.With("the token has no access to schema %d, which is in no subject of its topics; "+
 		"register it under the subject TOPIC-value, or grant read for its subject", s.ID)
+}
+
+// CreatorMayReadSchema reports whether a schema exists, and a pipeline's creator could fetch it now. The verdict
+// changes with the tokens and the subjects. It walks all subjects and may compile schemas, so no loop may ask.
+func (b *Broker) CreatorMayReadSchema(c Creator, id uint32) bool {
+	s := b.Engine().SchemaByID(id)
+	return s != nil && c.could(b.Engine(), b.successors(), auth.Any, func(r *Request) bool {
+		return r.checkSchema(s, b.formOf) == nil
+	})
 }
 
 // RegisterSchema assigns a schema an id, or returns its existing one. Schemas are never removed. That of a token with

@@ -519,7 +519,8 @@ paths:
         `from_offsets`, with the order `oldest`. A search stops at `limit` matches, at 16 MiB of output, or when its time is up.
 
         A message that does not decode has no fields, but can still be found by its key, headers and text. Without `decode`, a
-        message with a Confluent header is decoded with the schema registered under its id, and any other as JSON.
+        message with a Confluent header is decoded with the schema registered under its id, if the token may read that, and any
+        other as JSON.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/query_timeout_ms'

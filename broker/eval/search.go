@@ -23,7 +23,7 @@ func ParseSearch(body []byte) (Evaluation, error) {
 func (e searchEvaluation) Sources() []*query.Source { return []*query.Source{&e.request.Source} }
 
 func (e searchEvaluation) answer(t *Task, w *Worker) (_ []byte, err error) {
-	f := schema.Detect(t.env.schemaByID)
+	f := schema.Detect(t.schemaByID)
 	if e.request.Decode != nil {
 		if f, err = t.format(0, "search"); err != nil {
 			return nil, err

@@ -45,7 +45,7 @@ func (q *SQLQuery) answer(t *Task, w *Worker) ([]byte, error) {
 }
 
 func (q *SQLQuery) run(t *Task, w *Worker) (*query.Rows, error) {
-	program, err := q.program(t.env.schemaByID)
+	program, err := q.program(t.schemaByID)
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +96,9 @@ func (q *SQLQuery) warnings(t *Task, rows *query.Rows) (all []string) {
 				table.Topic+table.Pattern))
 		}
 	}
-	if rows.Scanned > 0 && rows.Skipped == rows.Scanned {
+	if t.refusal != nil && rows.Skipped > 0 {
+		all = append(all, problem.From(t.refusal).Message)
+	} else if rows.Scanned > 0 && rows.Skipped == rows.Scanned {
 		all = append(all, "no message could be used; if they are Avro or Protobuf, name their format after the "+
 			"topic, as in WITH (format = 'avro', schema_id = 1)")
 	}

@@ -1,6 +1,7 @@
 package eval
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"ayder/broker/problem"
+	"ayder/engine"
 	"ayder/netpoll"
 	"ayder/query"
 	"ayder/query/schema"
@@ -30,6 +32,8 @@ type Task struct {
 
 	Inputs   []Input // by source; the broker sets this,
 	Follower bool    // and that this node does not lead
+	// CheckSchema refuses a schema that the token may not read. The broker sets it, and the worker calls it.
+	CheckSchema func(*engine.Schema) error
 
 	env      *Env
 	ctx      context.Context
@@ -38,6 +42,9 @@ type Task struct {
 	produced uint64 // producers are at work if they have brought more messages than this
 	reportAt int64
 	reserved int // bytes for the partitions of patterns
+
+	verdicts map[uint32]error // of CheckSchema, by id
+	refusal  error            // the first of them
 }
 
 // Run evaluates the task until ctx ends and returns the answer as JSON. A bug fails the request, not the process,
@@ -52,11 +59,17 @@ func (t *Task) Run(ctx context.Context, env *Env, w *Worker) (answer []byte, err
 	t.env = env
 	t.ctx = ctx
 	t.worker = w
+	t.verdicts = map[uint32]error{}
 	t.resumed = netpoll.Now()
 	t.produced = env.Produced()
 	t.reportAt = t.Began + int64(queryProgressEvery)
 	for i := range t.Inputs {
 		in := &t.Inputs[i]
+		if d := in.source.Decode; d != nil && d.SchemaID != nil {
+			if err := t.checkSchema(*d.SchemaID); err != nil {
+				return nil, err
+			}
+		}
 		if err := t.reserve(in, len(in.extents)*patternExtentBytes); err != nil {
 			return nil, err
 		}
@@ -131,11 +144,31 @@ func (t *Task) scan(source int, w *Worker) *scan {
 
 // format makes the format that a source asks for; name is what the request calls the source.
 func (t *Task) format(source int, name string) (query.Format, error) {
-	f, err := schema.Compile(t.Inputs[source].source.Decode, t.env.schemaByID)
+	f, err := schema.Compile(t.Inputs[source].source.Decode, t.schemaByID)
 	if err != nil {
 		return nil, problem.BadQuery.With("%s: %s", name, strings.ToValidUTF8(err.Error(), "\uFFFD"))
 	}
 	return f, nil
+}
+
+// schemaByID takes a schema that the token may not read for one that does not exist. Anybody can write a message that
+// names an id, and its row would show the schema's fields.
+func (t *Task) schemaByID(id uint32) (schema.Schema, bool) {
+	s := t.env.Engine.SchemaByID(id)
+	if s == nil || t.checkSchema(id) != nil {
+		return schema.Schema{}, false
+	}
+	return SchemaOf(s), true
+}
+
+// checkSchema remembers its verdicts, because a decoder asks for a refused id with every message.
+func (t *Task) checkSchema(id uint32) error {
+	err, known := t.verdicts[id]
+	if s := t.env.Engine.SchemaByID(id); s != nil && !known {
+		err = t.CheckSchema(s)
+		t.verdicts[id], t.refusal = err, cmp.Or(t.refusal, err)
+	}
+	return err
 }
 
 // pause is called every few hundred messages. It reports progress, rests, and lets other evaluations run.

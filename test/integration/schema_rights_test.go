@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"ayder/broker"
 	"ayder/server/servertest"
 )
 
@@ -15,7 +16,9 @@ func TestATenantReadsOnlyTheSchemasOfItsTopics(t *testing.T) {
 		hr@read+write+admin/hr.
 		guest@read+write/guest.,view=hr.pay
 		other@read+write/other.
-		org@write/h`)
+		org@write/h
+		eu@read+write/shop-eu.
+		shop@read=shop`)
 	s := servertest.Start(t, servertest.Options{Env: file.env()})
 	as := func(token string) bearer { return connectWith(t, s.Addr, token) }
 	avro := func(id int) string { return fmt.Sprintf(`"{\"type\":\"fixed\",\"name\":\"f\",\"size\":%d}"`, id) }
@@ -33,6 +36,12 @@ func TestATenantReadsOnlyTheSchemasOfItsTopics(t *testing.T) {
 		{"other", "", []string{"other"}},
 		{"dev", "secret-value", nil},
 		{"dev", "", nil},
+		{"hr", "hr.staff-com.acme.Staff", []string{"hr"}},
+		{"hr", "pay-types.proto", []string{"hr", "guest"}},
+		{"eu", "com.acme.Order", []string{"eu"}},
+		{"eu", "", []string{"eu"}},
+		{"dev", "shop-com.acme.Order", []string{"shop"}},
+		{"dev", "com.acme.Order", nil},
 	} {
 		id := i + 1
 		if c.subject == "" {
@@ -41,7 +50,7 @@ func TestATenantReadsOnlyTheSchemasOfItsTopics(t *testing.T) {
 		} else {
 			as(c.by).expect(200, "POST /registry/subjects/"+c.subject+`/versions {"schema":`+avro(id)+"}")
 		}
-		for _, token := range []string{"dev", "hr", "guest", "other"} {
+		for _, token := range []string{"dev", "hr", "guest", "other", "eu", "shop"} {
 			reader, status := as(token), 403
 			if token == "dev" || slices.Contains(c.readers, token) {
 				status = 200
@@ -61,10 +70,10 @@ func TestATenantReadsOnlyTheSchemasOfItsTopics(t *testing.T) {
 	as("other").expect(200, "GET /broker/schemas/8")
 
 	as("hr").expectText(200, `POST /registry/subjects/hr.files-value/versions {"schemaType":"PROTOBUF",`+
-		`"schema":"syntax = \"proto3\"; message Salary {}"}`, `"id":9`)
+		`"schema":"syntax = \"proto3\"; message Salary {}"}`, `"id":15`)
 	const refers = `/versions {"schemaType":"PROTOBUF","schema":"syntax = \"proto3\"; import \"a.proto\";",` +
-		`"references":[{"name":"a.proto","subject":"@9","version":1}]}`
-	as("other").expect(403, "GET /registry/subjects/@9/versions/1")
+		`"references":[{"name":"a.proto","subject":"@15","version":1}]}`
+	as("other").expect(403, "GET /registry/subjects/@15/versions/1")
 	as("other").expect(403, "POST /registry/subjects/other.x-value"+refers)
 }
 
@@ -80,4 +89,75 @@ func TestAProducerKeepsTheSchemasOfWhatItWrites(t *testing.T) {
 	billing.expectText(200, "POST /registry/subjects/invoices-value"+proto+`message Invoice {}"}`, `"id":3`)
 	billing.expect(200, "GET /registry/schemas/ids/3")
 	billing.expect(403, "GET /registry/schemas/ids/2")
+}
+
+func TestQueriesDecodeOnlyWithSchemasThatTheTokenMayRead(t *testing.T) {
+	t.Parallel()
+	file := newTokenFile(t, `dev
+		hr@read+write+admin/hr.;name=hr
+		guest@view=hr.pay;name=guest
+		other@read+write+admin/other.;name=other
+		granted@read/other.,view/com.acme.;name=granted`)
+	s := servertest.Start(t, servertest.Options{Env: file.env()})
+	as := func(token string) bearer { return connectWith(t, s.Addr, token) }
+	register := func(token, subject, field string) {
+		as(token).expect(200, "POST /registry/subjects/"+subject+`/versions {"schema":"{\"type\":\"record\",`+
+			`\"name\":\"R\",\"fields\":[{\"name\":\"`+field+`\",\"type\":\"long\"}]}"}`)
+	}
+	register("hr", "com.acme.Pay", "salary")
+	register("dev", "com.acme.Order", "total")
+	for _, topic := range []string{"hr.pay", "other.t"} {
+		as("dev").expect(201, `POST /broker/topics {"name":"`+topic+`","partitions":1}`)
+		for id := range byte(2) {
+			as("dev").expect(200, "POST /broker/topics/"+topic+"/produce "+string([]byte{0, 0, 0, 0, id + 1, 14}))
+		}
+	}
+	const confluent = `"decode":{"type":"avro","encoding":"confluent"}`
+	for _, c := range []struct {
+		token, topic string
+		reads        [2]bool // by id
+	}{
+		{"dev", "other.t", [2]bool{true, true}},
+		{"hr", "hr.pay", [2]bool{true, false}},
+		{"guest", "hr.pay", [2]bool{true, false}},
+		{"other", "other.t", [2]bool{false, false}},
+		{"granted", "other.t", [2]bool{false, true}},
+	} {
+		reader, from := as(c.token), `"topic":"`+c.topic+`"`
+		selectAll := `POST /broker/sql {"sql":"SELECT * FROM \"` + c.topic + `\"`
+		for i, field := range []string{"salary", "total"} {
+			for _, request := range []string{
+				selectAll + `"}`,
+				`POST /broker/query {"source":{` + from + "," + confluent + "}}",
+				"POST /broker/search {" + from + "}",
+				"POST /broker/search {" + from + "," + confluent + "}",
+			} {
+				if body := reader.expect(200, request); strings.Contains(body, field) != c.reads[i] {
+					t.Errorf("%s, field %s: %s: %s", c.token, field, request, body)
+				}
+			}
+			status := map[bool]int{true: 200, false: 403}[c.reads[i]]
+			reader.expect(status, selectAll+fmt.Sprintf(` WITH (format = 'avro', schema_id = %d)"}`, i+1))
+			creator := broker.Creator{Token: c.token}
+			if s.Broker().CreatorMayReadSchema(creator, uint32(i+1)) != c.reads[i] {
+				t.Errorf("%s as a creator, field %s", c.token, field)
+			}
+		}
+	}
+	as("other").expectText(200, `POST /broker/sql {"sql":"SELECT * FROM \"other.t\""}`, "no access to schema 1")
+}
+
+// Such an id is in no subject.
+func TestATenantQueriesWithAnotherNumberingOfItsSchema(t *testing.T) {
+	t.Parallel()
+	s := servertest.Start(t, servertest.Options{Env: newTokenFile(t, "shop@read+write+admin/shop.").env()})
+	shop := connectWith(t, s.Addr, "shop")
+	const head = ` {"schemaType":"PROTOBUF","schema":"syntax = 'proto3'; message M { int32 total = 1; `
+	shop.expectText(200, "POST /registry/subjects/shop.t-value/versions"+head+
+		`map<int32, int32> x = 2; message A {} }"}`, `"id":1`)
+	shop.expectText(200, "POST /registry/subjects/shop.t-value"+head+`repeated XEntry x = 2; message XEntry {`+
+		` option map_entry = true; int32 key = 1; int32 value = 2; } message A {} }"}`, `"id":2`)
+	shop.expect(201, `POST /broker/topics {"name":"shop.t"}`)
+	shop.expect(200, "POST /broker/topics/shop.t/produce \x00\x00\x00\x00\x02\x00\x08\x07")
+	shop.expectText(200, `POST /broker/sql {"sql":"SELECT * FROM \"shop.t\""}`, `"total":7`)
 }
