@@ -97,7 +97,7 @@ func (r *retention) retainSome() (done bool) {
 	return done
 }
 
-// thinSome keeps the partitions' sparse indexes within their memory. It returns false if there are topics left to check.
+// thinSome keeps the partitions' sparse indexes within their memory. It returns false if topics are left to check.
 func (r *retention) thinSome() (done bool) {
 	l, limit := r.loop, r.loop.broker.options.IndexBytes
 	if limit == nil || !l.mayMaintain() {

@@ -27,7 +27,8 @@ func (fl *Floors) Thin(b *record.Batch, bytesMax int64, commandsMax int) (done b
 	body := binary.LittleEndian.AppendUint64(nil, uint64(share-share/4)) // or every new mark would take a command
 	list := e.catalogue.topics()
 	for looked, commands := 0, 0; looked < retainStepsMax && commands < commandsMax; looked++ {
-		if fl.thinned++; fl.thinned > list.last {
+		fl.thinned++
+		if fl.thinned > list.last {
 			fl.thinned = 0
 			return true
 		}

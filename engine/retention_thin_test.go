@@ -8,7 +8,8 @@ import (
 )
 
 func TestThinnedIndexesKeepToTheirShares(t *testing.T) {
-	const partitions, share, seconds = 8, 16, 300
+	const partitions, share = 8, 16
+	const seconds = 300
 	const bytesMax = partitions * (indexBytes + share*markBytes)
 	w := newWorld(t, Config{Shards: 2})
 	topic := w.topic("t", partitions)
@@ -42,7 +43,8 @@ func TestThinnedIndexesKeepToTheirShares(t *testing.T) {
 	sameState(t, w.e, w.recovered(Config{}, checkpoint, frames))
 
 	w.retention(RetentionUpdate{Scope: EveryTopic, SetTTL: true, Policy: Policy{TTLMs: 100_000}})
-	if w.retain(); p.Messages() < 99 || p.Messages() > 100+seconds/5 {
+	w.retain()
+	if p.Messages() < 99 || p.Messages() > 100+seconds/5 {
 		t.Errorf("%d messages are kept", p.Messages())
 	}
 }

@@ -296,7 +296,8 @@ func TestProducesAreRefusedWhileTheLogsIndexHasNoRoom(t *testing.T) {
 		if isMemoryFull(r, err) {
 			break
 		}
-		if testkit.Must(t, testkit.Succeeded(r, err)); i == 100*topics {
+		testkit.Must(t, testkit.Succeeded(r, err))
+		if i == 100*topics {
 			t.Fatal("no produce is refused")
 		}
 	}
