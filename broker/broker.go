@@ -64,16 +64,17 @@ type Broker struct {
 	lifetime context.Context // ends when all have stopped
 	end      context.CancelFunc
 
-	running        atomic.Int32                  // loops
-	failure        atomic.Pointer[error]         // why the log stopped; set once, by the loop that saw it first
-	memoryRefusal  atomic.Pointer[memoryRefusal] // the newest; replaced, never changed
-	lastProducerID atomic.Uint64                 // the last number in a producer's id
-	changing       atomic.Int32                  // changes of the cluster under way
-	retentionRests atomic.Bool                   // on some loop
-	inRounds       atomic.Bool                   // requests wait for a round or are in one, so no loop may exit
-	lacksLog       atomic.Bool                   // see CheckHasLog; Status clears it for good
-	readersUntil   atomic.Int64                  // see ReadersWait; by netpoll.Now
-	unapplied      int                           // bytes that ApplyCommitted has posted since it waited for the loops
+	running         atomic.Int32                  // loops
+	failure         atomic.Pointer[error]         // why the log stopped; set once, by the loop that saw it first
+	memoryRefusal   atomic.Pointer[memoryRefusal] // the newest; replaced, never changed
+	messagesRefusal atomic.Pointer[memoryRefusal] // likewise, of MayAddMessages
+	lastProducerID  atomic.Uint64                 // the last number in a producer's id
+	changing        atomic.Int32                  // changes of the cluster under way
+	retentionRests  atomic.Bool                   // on some loop
+	inRounds        atomic.Bool                   // requests wait for a round or are in one, so no loop may exit
+	lacksLog        atomic.Bool                   // see CheckHasLog; Status clears it for good
+	readersUntil    atomic.Int64                  // see ReadersWait; by netpoll.Now
+	unapplied       int                           // bytes that ApplyCommitted has posted since it waited for the loops
 }
 
 // New returns a broker whose loops have yet to be started.

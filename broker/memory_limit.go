@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"sync/atomic"
 	"time"
 
 	"ayder/aof"
@@ -18,7 +19,7 @@ import (
 func (b *Broker) MayGrow() error {
 	if full := b.options.MemoryFull; full != nil && full() {
 		b.wakeRetention() // which frees memory
-		return b.errMemoryFull()
+		return b.errMemoryFull(&b.memoryRefusal)
 	}
 	return nil
 }
@@ -27,7 +28,7 @@ func (b *Broker) MayGrow() error {
 // and dead letters do not ask: they end when their input does, and retention may be waiting for them.
 func (b *Broker) MayAddMessages(p *engine.Partition) error {
 	if full := b.options.FullForMessages; full != nil && full() && !p.Rocket() {
-		return b.errMemoryFull()
+		return b.errMemoryFull(&b.messagesRefusal) // the other may be from before the index counted
 	}
 	return nil
 }
@@ -41,14 +42,14 @@ type memoryRefusal struct {
 }
 
 // errMemoryFull is problem.MemoryFull with what holds the memory.
-func (b *Broker) errMemoryFull() error {
+func (b *Broker) errMemoryFull(known *atomic.Pointer[memoryRefusal]) error {
 	if b.options.ExplainMemory == nil {
 		return problem.MemoryFull
 	}
-	last, now := b.memoryRefusal.Load(), netpoll.Now()
+	last, now := known.Load(), netpoll.Now()
 	if last == nil || now >= last.until {
 		last = &memoryRefusal{problem.MemoryFull.With("%s", b.options.ExplainMemory()), now + memoryRefusalNs}
-		b.memoryRefusal.Store(last)
+		known.Store(last)
 	}
 	return last.err
 }

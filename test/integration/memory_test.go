@@ -293,7 +293,7 @@ func TestProducesAreRefusedWhileTheLogsIndexHasNoRoom(t *testing.T) {
 	w := startWideTopics(t, topics, "--memory-limit=32MiB", "--segment-bytes=4MiB", "--body-bytes=128KiB")
 	for i := 0; ; i++ {
 		r, err := w.produce(i % topics)
-		if isMemoryFull(r, err) {
+		if isMemoryFull(r, err) && bytes.Contains(r.Body, []byte("the log's index")) {
 			break
 		}
 		testkit.Must(t, testkit.Succeeded(r, err))
@@ -301,10 +301,6 @@ func TestProducesAreRefusedWhileTheLogsIndexHasNoRoom(t *testing.T) {
 			t.Fatal("no produce is refused")
 		}
 	}
-	testkit.Eventually(t, "a refusal names the index", func() bool { // an explanation serves for a second
-		r, _ := w.produce(0)
-		return bytes.Contains(r.Body, []byte("the log's index"))
-	})
 	w.HoldBackground() // or a summary might make room
 	for _, call := range [][2]string{
 		{"/broker/topics/t0/produce", "1"},
