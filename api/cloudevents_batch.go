@@ -131,7 +131,7 @@ func (w *eventWriter) message(i int, to broker.Appender) *record.Record {
 	}
 	m.TimeMs = e.TimeMs
 	if !e.HasTime {
-		m.TimeMs = x.args.eventTime(to)
+		x.args.stamp(m, to)
 	}
 	if x.dedupes() {
 		w.key = appendEventKey(w.key[:0], e)

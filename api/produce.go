@@ -290,12 +290,13 @@ func (a *args) checkRocket() error {
 	return nil
 }
 
-// eventTime is the request's own time, else that of its batch.
-func (a *args) eventTime(to broker.Appender) uint64 {
+// stamp gives m the request's own time, else that of its batch.
+func (a *args) stamp(m *record.Record, to broker.Appender) {
 	if a.has(pTime) {
-		return a.timeMs
+		m.TimeMs, m.Stamps = a.timeMs, record.OwnStamps
+	} else {
+		to.Stamp(m)
 	}
-	return to.TimeMs()
 }
 
 // delayed reports whether some message of a produce has a time of delivery.
@@ -304,7 +305,7 @@ func (x *exchange) delayed() bool { return x.args.delayMs+x.args.deliverAtMs > 0
 // setTimes gives m the request's time and its time of delivery. A delay is stored as the distance between the two, so
 // beside a time of the client's own it becomes a date.
 func (a *args) setTimes(m *record.Record, to broker.Appender) {
-	m.TimeMs = a.eventTime(to)
+	a.stamp(m, to)
 	m.DeliverAtMs = a.deliverAtMs
 	m.IsDelay = a.delayMs > 0 && !a.has(pTime)
 	if a.delayMs > 0 {

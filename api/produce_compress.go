@@ -195,6 +195,7 @@ func (x *exchange) withCompressed(
 	}
 	if s.stamped {
 		s.BaseMs, s.NewestMs = to.TimeMs(), to.TimeMs()
+		s.Stamps = record.ServerStamps
 	}
 	return to.Compressed(&s.Compressed)
 }

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"cmp"
+
 	"ayder/aof"
 	"ayder/broker/problem"
 	"ayder/engine"
@@ -76,6 +78,10 @@ func (a Appender) TimeMs() uint64 {
 	return a.pending.wallMs
 }
 
+// Stamp gives m the server's time. The log records that, because only then does the server's clock tell a pipeline
+// that no older message will come.
+func (a Appender) Stamp(m *record.Record) { m.TimeMs, m.Stamps = a.TimeMs(), record.ServerStamps }
+
 // NowMs is the time from which a delay counts. It is later than TimeMs if the batch has been open for a while, but
 // not by a step of the clock meanwhile, which would become part of the delay.
 func (a Appender) NowMs() uint64 {
@@ -94,8 +100,7 @@ func (a Appender) Append(p *engine.Partition, m *record.Record, o engine.Produce
 	if a.pending == nil {
 		got, err = a.loop.shard.Rockets().Produce(p, m, o, a.loop.broker.clock.tick())
 	} else {
-		got, err = a.loop.shard.Produce(a.pending.batch, p, m, o)
-		a.noteStamp(p, m.TimeMs)
+		got, err = a.loop.shard.Produce(a.pending.batch, p, stampedByProducer(m), o)
 	}
 	return got, a.appended(p, &got, err)
 }
@@ -115,30 +120,24 @@ func (a Appender) AppendAll(
 	switch c := a.compressed; {
 	case err != nil || got.Duplicate:
 	case c != nil:
+		c.Stamps = cmp.Or(c.Stamps, record.OwnStamps)
 		all.AddCompressed(*c)
-		a.noteStamp(p, c.BaseMs)
-		a.noteStamp(p, c.NewestMs)
 		got = all.End()
 		a.loop.counters.CompressedBytes.Add(uint64(c.Size()))
 		a.loop.counters.CompressedPlainBytes.Add(uint64(c.RecordBytes))
 	default:
 		for i := range count {
-			m := message(i)
-			all.Add(m)
-			a.noteStamp(p, m.TimeMs)
+			all.Add(stampedByProducer(message(i)))
 		}
 		got = all.End()
 	}
 	return got, a.appended(p, &got, err)
 }
 
-// noteStamp tells pipelines whether the server's clock says anything about the timestamps in p.
-func (a Appender) noteStamp(p *engine.Partition, ms uint64) {
-	if a.pending != nil && ms == a.pending.wallMs {
-		p.NoteStamps(engine.ServerStamps)
-	} else {
-		p.NoteStamps(engine.OwnStamps)
-	}
+// stampedByProducer marks a message whose time is not from Stamp.
+func stampedByProducer(m *record.Record) *record.Record {
+	m.Stamps = cmp.Or(m.Stamps, record.OwnStamps)
+	return m
 }
 
 func (a Appender) appended(p *engine.Partition, got *engine.Append, err error) error {

@@ -62,7 +62,7 @@ func (c *Call) createPipeline(
 	case have == nil:
 	case !bytes.Equal(have.Spec().Text, spec.Text):
 		return none, false, engine.ErrPipelineExists
-	case hasLostTopic(l.engine, have.Spec()):
+	case eval.HasLostTopic(l.engine, have.Spec()):
 	case !slices.EqualFunc(have.Spec().Inputs, spec.Inputs, samePattern):
 		return none, false, problem.PipelineExists.With("pipeline %q exists, but its pattern has the rights of "+
 			"another token, or of an earlier time; to read other topics, delete it first", spec.Name)
@@ -138,12 +138,6 @@ func (l *Loop) awaitPipelines() error {
 		}
 	}
 	return nil
-}
-
-// hasLostTopic reports whether a pipeline has failed permanently, because its output or an input was deleted.
-func hasLostTopic(e *engine.Engine, spec *engine.PipelineSpec) bool {
-	gone := func(in engine.PipelineInput) bool { return in.Pattern == nil && e.TopicByID(in.Topic) == nil }
-	return e.TopicByID(spec.Into.Topic) == nil || slices.ContainsFunc(spec.Inputs, gone)
 }
 
 // hasLostDeadTopic reports whether a pipeline's dead-letter topic was deleted. A new one of that name does not count.

@@ -27,7 +27,7 @@ func (c *Call) ResumePipeline(name string, skipMessage bool) (*engine.Pipeline, 
 		switch {
 		case c.HasPrefix() && !c.As(auth.Read|auth.Admin).canAccessPipeline(p):
 			return none, problem.Forbidden.With("to resume a pipeline, the token must be able to read its inputs")
-		case hasLostTopic(l.engine, p.Spec()):
+		case eval.HasLostTopic(l.engine, p.Spec()):
 			return none, errLostTopic
 		case hasLostDeadTopic(l.engine, p.Spec()):
 			return none, problem.PipelineConflict.With("the pipeline's dead-letter topic was deleted; " +
@@ -52,8 +52,8 @@ func (c *Call) retryPipeline(p *engine.Pipeline, skipMessage bool) error {
 	return cmp.Or(err, refused)
 }
 
-// ReplacePipeline gives a pipeline another definition, with which it goes on from the same positions. Unless it
-// drops its open windows (see eval.Plan.Discards), they must mean the same under both definitions.
+// ReplacePipeline gives a pipeline another definition, with which it goes on from the same positions. Its open
+// windows are kept or rebuilt: see eval.Plan.Keeps and eval.Plan.Discards.
 func (c *Call) ReplacePipeline(name string, d eval.Definition, openWindows string) (*engine.Pipeline, error) {
 	plan, spec, err := c.planPipeline(name, d)
 	if err != nil {
@@ -101,8 +101,7 @@ func (c *Call) replacePipeline(
 	var refused error
 	var discard bool
 	err = c.broker.pipelineWorkers.Do(c.ctx, c.Scope, func(*eval.Worker) error {
-		discard = plan.Discards(openWindows, old.Spec().Text)
-		refused = c.broker.checkReplacement(old.Spec(), plan, discard)
+		discard, refused = c.broker.checkReplacement(old.Spec(), plan, openWindows)
 		return nil
 	})
 	if err != nil {
@@ -114,7 +113,7 @@ func (c *Call) replacePipeline(
 			return none, errReplaced
 		case refused != nil:
 			return none, refused
-		case hasLostTopic(l.engine, p.Spec()):
+		case eval.HasLostTopic(l.engine, p.Spec()):
 			return none, errLostTopic
 		}
 		if err := c.findOutputs(l, plan, spec); err != nil {
@@ -124,27 +123,30 @@ func (c *Call) replacePipeline(
 	})
 }
 
-// checkReplacement refuses a plan with which a pipeline cannot go on.
-func (b *Broker) checkReplacement(old *engine.PipelineSpec, plan *eval.Plan, discard bool) error {
+// checkReplacement refuses a plan with which a pipeline cannot go on, and reports whether its open windows must go.
+func (b *Broker) checkReplacement(
+	old *engine.PipelineSpec, plan *eval.Plan, openWindows string,
+) (discard bool, _ error) {
 	before, err := eval.ReadPlan(old.Text)
 	if err != nil {
-		return problem.PipelineConflict.With("the pipeline's definition can no longer be read; delete it first")
+		return false, problem.PipelineConflict.With("the pipeline's definition can no longer be read; delete it first")
 	}
 	if err := plan.CanContinue(before); err != nil {
-		return err
+		return false, err
 	}
 	// It would begin to read its own letters, or stop reading one of its inputs.
 	matched := func(in engine.PipelineInput) bool {
 		return in.Pattern.Matches(before.DeadLetterTopic) || in.Pattern.Matches(plan.DeadLetterTopic)
 	}
 	if plan.DeadLetterTopic != before.DeadLetterTopic && slices.ContainsFunc(old.Inputs, matched) {
-		return problem.PipelineConflict.With("dead_letter_topic cannot be changed from or to a name that the " +
+		return false, problem.PipelineConflict.With("dead_letter_topic cannot be changed from or to a name that the " +
 			"pipeline's pattern matches; no pattern matches a name that ends in .dead")
 	}
-	if discard {
-		return nil
+	if plan.Discards(openWindows, old.Text) {
+		return true, nil
 	}
-	return plan.CanKeep(&b.env, before)
+	keeps, err := plan.Keeps(&b.env, before, b.env.Upgraded() && !plan.MustKeep(openWindows))
+	return !keeps, err
 }
 
 // redefinePipeline gives p the text, the dead-letter topic and the creator of spec.

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"ayder/broker/eval"
 	"ayder/engine"
 	"ayder/netpoll"
 )
@@ -23,7 +24,7 @@ func (r *pipelines) stopped() (all []StoppedPipeline) {
 	e := r.loop.engine
 	for id, p := range r.running {
 		if of := e.PipelineByID(id); of != nil && (p.reason != "" || p.waitsForRights()) && !of.Spec().Paused {
-			all = append(all, StoppedPipeline{of, p.run(), hasLostTopic(e, of.Spec()), hasLostDeadTopic(e, of.Spec())})
+			all = append(all, StoppedPipeline{of, p.run(), eval.HasLostTopic(e, of.Spec()), hasLostDeadTopic(e, of.Spec())})
 		}
 	}
 	return all

@@ -29,10 +29,11 @@ const (
 // continue from it; the executor is then discarded and a new one starts at that position. The same happens when
 // leadership is lost.
 type pipelines struct {
-	loop    *Loop
-	running map[uint32]*pipeline // by id
-	ready   []*pipeline          // whose step waits for a batch
-	timer   Timer
+	loop       *Loop
+	running    map[uint32]*pipeline // by id
+	ready      []*pipeline          // whose step waits for a batch
+	publishing []*pipeline          // whose frontier waits for its step
+	timer      Timer
 
 	unwritten unwrittenSteps
 
@@ -55,15 +56,16 @@ const (
 type pipeline struct {
 	*engine.Pipeline
 	pipelineInputs
-	loop     *Loop
-	executor *eval.Executor // nil: to be made
-	restart  eval.Restart   // for the next one
-	busy     bool           // a worker has the executor
-	resting  bool           // its executor wants no work before the timer
-	notified bool           // there may be work that no worker has seen
-	step     *eval.Step
-	letters  *pipelineLetters
-	timer    Timer // for eval.Result.RetryAt
+	loop      *Loop
+	executor  *eval.Executor // nil: to be made
+	restart   eval.Restart   // for the next one
+	busy      bool           // a worker has the executor
+	resting   bool           // its executor wants no work before the timer
+	notified  bool           // there may be work that no worker has seen
+	step      *eval.Step
+	letters   *pipelineLetters
+	frontiers []*eval.Frontier
+	timer     Timer // for eval.Result.RetryAt
 
 	unwrittenBytes int64 // that step and letters count for in pipelines.unwritten
 
@@ -155,9 +157,6 @@ func (r *pipelines) update(of *engine.Pipeline) *pipeline {
 		}
 		p.inputs = map[record.Stream]*Subscription{}
 		r.running[of.ID()] = p
-		if out := r.loop.engine.Partition(of.Spec().Into); out != nil { // before a pipeline behind it trusts the clock
-			out.NoteStamps(engine.OwnStamps)
-		}
 	case p.Pipeline != of:
 		if p.step != nil && p.state == stateWaiting && of.Spec().Revision != p.Spec().Revision {
 			p.wait("") // the new definition may make a step that can be written
@@ -180,6 +179,7 @@ func (r *pipelines) stop(p *pipeline) {
 	delete(r.running, p.ID())
 	r.due = true
 	p.release()
+	r.loop.broker.env.Chains.Forget(p.ID())
 }
 
 // writeSteps puts the steps that are ready into batches, as far as they fit.
@@ -191,6 +191,7 @@ func (r *pipelines) writeSteps() {
 	default:
 		r.ready = slices.DeleteFunc(r.ready, (*pipeline).write)
 	}
+	r.publishing = slices.DeleteFunc(r.publishing, (*pipeline).publishFrontiers)
 	r.resumePostponed()
 }
 
@@ -228,6 +229,7 @@ func (p *pipeline) dropExecutor() {
 	p.uncount()
 	p.executor, p.step = nil, nil
 	p.letters, p.resting = nil, false
+	p.frontiers = nil
 	p.forgetExecutor()
 }
 
@@ -362,6 +364,9 @@ func (p *pipeline) onWorkDone(executor *eval.Executor, r eval.Result) {
 	if r.Step != nil || !r.More {
 		p.unreadable = nil
 	}
+	if r.Frontier != nil {
+		p.holdFrontier(r.Frontier)
+	}
 	if r.Letters != nil {
 		p.letters = &pipelineLetters{DeadLetters: r.Letters}
 	}
@@ -401,11 +406,10 @@ func (p *pipeline) write() (done bool) {
 
 func (p *pipeline) writeStep(at *engine.Partition) (done bool) {
 	l, step := p.loop, p.step
-	const noKey = "a row has no key, and the output topic is compacted"
 	keyless := func(row record.Record) bool { return !row.HasKey }
-	if l.engine.Compacted(at.Stream()) && (p.reason == noKey || slices.ContainsFunc(step.Rows, keyless)) {
-		p.state, p.reason = stateWaiting, noKey
-		return false
+	if l.engine.Compacted(at.Stream()) && slices.ContainsFunc(step.Rows, keyless) {
+		p.wait("") // the topic has just become compacted; the next executor skips those rows
+		return true
 	}
 	if err := l.checkOpen(at); err != nil {
 		p.state, p.reason = stateWaiting, problem.From(err).Message

@@ -267,7 +267,7 @@ func (s *schedule) append(
 			return command{}, err
 		}
 		if m != nil {
-			m.TimeMs = to.TimeMs()
+			to.Stamp(m)
 			got, err := to.Append(p, m, engine.ProduceOptions{})
 			if err != nil {
 				return command{}, err

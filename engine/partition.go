@@ -25,8 +25,7 @@ type Partition struct {
 	bytes    atomic.Uint64 // as floor
 	assigned uint64        // the offset that the next message gets
 
-	// gone is the index of the frame that deleted its topic, or 0; written by the catalogue's shard. Its highest bits
-	// are the Stamps, for which two cache lines have no other room.
+	// gone is the index of the frame that deleted its topic, or 0; written by the catalogue's shard.
 	gone  atomic.Uint64
 	index *sparseIndex // where bytes and times are, nil while nothing was ever written
 
@@ -62,7 +61,7 @@ func (p *Partition) Shard() int { return p.owner.number }
 
 // DeletedAt is the index of the frame that deleted the partition's topic, 0 while it exists. What was written in a
 // later frame is nowhere. Any goroutine may ask.
-func (p *Partition) DeletedAt() uint64 { return p.gone.Load() & (1<<stampsShift - 1) }
+func (p *Partition) DeletedAt() uint64 { return p.gone.Load() }
 
 // ChangedAt is the index of the last frame that has changed the partition, or is changing it. Any goroutine may ask.
 func (p *Partition) ChangedAt() uint64 { return p.asOf.Load() }

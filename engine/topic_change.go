@@ -117,7 +117,7 @@ func (e *Engine) applyDelete(sec section) error {
 // deleteTopic takes t out, as of the frame with that index.
 func (e *Engine) deleteTopic(t *Topic, index uint64) {
 	for _, p := range t.partitions {
-		p.gone.Or(index)
+		p.gone.Store(index)
 		e.freed.Add(p.bytes.Load())
 	}
 	e.catalogue.remove(t)

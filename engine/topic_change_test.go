@@ -345,17 +345,3 @@ func TestRocketTopicsAreDeletedAndBounded(t *testing.T) {
 	}
 	sameState(t, w.e, w.recovered(Config{}, nil, 0))
 }
-
-func TestStampsAndDeletionLeaveEachOtherAlone(t *testing.T) {
-	w := newWorld(t, Config{})
-	p := w.topic("t", 1).Partition(0)
-	p.NoteStamps(OwnStamps)
-	if p.Stamps() != OwnStamps || p.DeletedAt() != 0 {
-		t.Errorf("stamps %d, deleted at %d", p.Stamps(), p.DeletedAt())
-	}
-	w.dropTopic("t")
-	p.NoteStamps(ServerStamps)
-	if p.Stamps() != OwnStamps|ServerStamps || p.DeletedAt() != 2 {
-		t.Errorf("stamps %d, deleted at %d", p.Stamps(), p.DeletedAt())
-	}
-}

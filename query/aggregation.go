@@ -40,6 +40,8 @@ type aggregation struct {
 	cells   cellStore
 	closing paged[int32]
 
+	sessions closedSessions
+
 	queueHead, queueTail int32 // see next; the head is none if it is empty
 	nextID               int32 // the group of the next row, or none
 
@@ -119,7 +121,7 @@ func (a *aggregation) spread() int64 {
 	return 1
 }
 
-// add takes a message's values. It is late when every window that it belongs to is closed, and then changes nothing.
+// add takes a message's values. It is late if a window that it belongs to is closed, and then goes only into the others.
 func (a *aggregation) add(values []Value, ts int64) (late bool) {
 	if !a.sharesCells {
 		clear(a.clones)
@@ -158,7 +160,10 @@ func (a *aggregation) addToWindows(values []Value, ts int64) (late bool) {
 	}
 	first := last
 	if w.size > w.advance {
-		first = w.lastStart(max(ts, a.horizon)-w.size) + w.advance
+		first = w.firstStart(ts)
+		if late = first+w.size <= a.horizon; late {
+			first = w.firstStart(a.horizon)
+		}
 		if a.sharesCells && !a.fromSQL {
 			a.arrivals++
 		}
@@ -166,7 +171,7 @@ func (a *aggregation) addToWindows(values []Value, ts int64) (late bool) {
 	former, own := a.formerGroup(values), none
 	if a.sharesCells && former == none {
 		a.accumulate(a.cellOf(a.groupOf(a.key), first, last), values)
-		return false
+		return late
 	}
 	for start := first; start <= last; start += w.advance {
 		id := former
@@ -178,7 +183,7 @@ func (a *aggregation) addToWindows(values []Value, ts int64) (late bool) {
 		}
 		a.accumulate(a.cellOf(id, start, start), values)
 	}
-	return false
+	return late
 }
 
 // formerGroup is the group that an earlier version made for these values under another key (see appendFormerKey), or
@@ -329,6 +334,10 @@ func (a *aggregation) addToSession(values []Value, ts int64) (late bool) {
 		id = a.find(a.groups.hash(a.key), a.key)
 		c = a.sessionAfter(id, ts)
 	}
+	if ts < a.horizon && a.sessions.guarded && (c == none || ts < s.at(c).first) &&
+		(ts+gap <= a.horizon || a.sessions.endsAfter(a.key, ts)) {
+		return true
+	}
 	if c == none || s.at(c).first-ts >= gap {
 		if ts+gap <= a.horizon {
 			return true
@@ -409,6 +418,7 @@ func (a *aggregation) emptied() *aggregation {
 	b.sharesCells = a.sharesCells
 	b.textMax = a.textMax
 	b.horizon, b.arrivals = a.horizon, a.arrivals
+	b.sessions = a.sessions
 	return b
 }
 

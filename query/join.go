@@ -13,8 +13,9 @@ import (
 // the messages without a partner.
 type Join struct {
 	sides        [2]joinSide
-	outer        [2]bool // messages of the side have a row without a partner
-	sizeMs       int64   // how far apart two messages may be
+	outer        [2]bool  // messages of the side have a row without a partner
+	sizeMs       int64    // how far apart two messages may be
+	boundMs      [2]int64 // how much later than a message of the side its partner may be
 	latenessMs   int64
 	once         bool // each message is in one row at most
 	missingEmpty bool // what is missing is left out, and not null

@@ -19,6 +19,8 @@ type joinEntry struct {
 	ordinal   int32 // among the messages of its side; not put away
 	side      uint8
 	matched   bool // is in a row already
+	settled   bool // its deadline has passed, or it had a partner when it came: see join_deadline.go
+	reported  bool // it is in a row without a partner
 }
 
 // joinGroup is the messages of one key.

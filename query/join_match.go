@@ -42,7 +42,7 @@ type sideStats struct {
 // horizon <= time + size. After that it is finalized: it leaves the buffer and, if it is unmatched and on an outer
 // side, becomes a row of its own. Nothing is dropped sooner. The rows are therefore exactly the join of all messages
 // that were not late, in whatever order they arrived, and the buffer holds only what that requires: three window sizes
-// plus the lateness, around the lagging side.
+// plus the lateness, around the lagging side. A pipeline gives the rows without a partner sooner (join_deadline.go).
 type joiner struct {
 	*Join
 	readers [2]*sideReader
@@ -58,7 +58,9 @@ type joiner struct {
 	disorderMs int64 // the most that a message was behind the latest of its side
 	stray      bool  // the message at hand does not move the watermark
 	lastDrop   drop  // of the message at hand
+	probing    bool  // the rows are its pairs
 
+	deadlines   bool // see Windowed.Upgrade
 	roundedKeys bool // messages were restored whose keys an earlier version rounded
 
 	// emit takes a row, which it must copy. False: it has no space, and the row is as good as not made; the joiner
@@ -99,9 +101,7 @@ func (j *joiner) push(side uint8, m *Message) bool {
 	case errUntimed:
 		return j.emitUnmatched(&joinEntry{timeMs: r.timeMs, side: side}, nil, r.render(false))
 	default:
-		t.firstSkipped.note(m, why)
-		t.skipped++
-		j.lastDrop.why = why
+		j.skip(side, m, why)
 		return true
 	}
 	t.progress.note(r.timeMs)
@@ -110,8 +110,7 @@ func (j *joiner) push(side uint8, m *Message) bool {
 	}
 	j.advance(side, r.timeMs) // first: after Adopt with less lateness, it can move the horizon past the message
 	if r.timeMs < j.horizon && !r.unwanted {
-		t.late++
-		j.lastDrop.late = true
+		j.noteLate(side)
 		return true
 	}
 	if !j.finalizeDue() {
@@ -125,10 +124,24 @@ func (j *joiner) push(side uint8, m *Message) bool {
 		return true
 	case !r.keyed:
 		return j.emitUnmatched(&e, r.key, r.render(j.missingEmpty))
+	case j.missesDeadline(&e, r):
+		j.noteLate(side)
+		return true
 	case j.once:
-		return j.wait(&e, r)
+		return j.wait(&e, r) && (!j.deadlines || j.finalizeDue())
 	}
-	return j.probeAndInsert(&e, r)
+	return j.probeAndInsert(&e, r) && (!j.deadlines || j.finalizeDue()) // its own deadline may have passed
+}
+
+func (j *joiner) skip(side uint8, m *Message, why error) {
+	j.tallies[side].firstSkipped.Note(m, why)
+	j.tallies[side].skipped++
+	j.lastDrop.why = why
+}
+
+func (j *joiner) noteLate(side uint8) {
+	j.tallies[side].late++
+	j.lastDrop.late = true
 }
 
 // advance moves the horizon. Times and windows are limited so that nothing overflows.
@@ -163,7 +176,8 @@ func (j *joiner) probeAndInsert(e *joinEntry, r *sideReader) bool {
 		}
 	}
 	if !j.closed[opposite] {
-		j.buf.add(*e, key, shown, e.timeMs+j.sizeMs)
+		e.settled = e.matched && j.deadlines
+		j.buf.add(*e, key, shown, j.dueMs(e))
 		return true
 	}
 	if j.isOpen(e) {
@@ -178,6 +192,8 @@ func (j *joiner) joinWaiting(e *joinEntry, key, shown []byte) bool {
 	if g == none {
 		return true
 	}
+	j.probing = true
+	defer func() { j.probing = false }()
 	for slot := j.buf.from(g, 1-e.side, e.timeMs-j.sizeMs); slot != none; slot = j.buf.after(slot) {
 		o := j.buf.entries.at(slot)
 		if o.timeMs > e.timeMs+j.sizeMs {
@@ -204,7 +220,7 @@ func (j *joiner) joinWaiting(e *joinEntry, key, shown []byte) bool {
 func (j *joiner) wait(e *joinEntry, r *sideReader) bool {
 	key, shown := r.key, r.render(j.missingEmpty)
 	if !j.closed[1-e.side] || j.hasCandidate(e, key) {
-		j.buf.add(*e, key, shown, e.timeMs+j.sizeMs)
+		j.buf.add(*e, key, shown, j.dueMs(e))
 		return true
 	}
 	if j.isOpen(e) {
@@ -230,12 +246,18 @@ func (j *joiner) finalizeDue() bool {
 		e := j.buf.entries.at(slot)
 		dueMs := int64(math.MinInt64)
 		switch {
+		case j.buf.hasLeft(joinDue{slot: slot}):
+		case j.awaitsDeadline(e):
+			if !j.settle(slot) {
+				return false
+			}
+			continue
 		case j.once && !e.matched:
 			var ok bool
 			if dueMs, ok = j.decide(slot); !ok {
 				return false
 			}
-		case !j.once:
+		default:
 			if !e.matched && j.outer[e.side] && !j.emitUnmatched(e, j.buf.key(slot), j.buf.shown(slot)) {
 				return false
 			}

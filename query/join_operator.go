@@ -12,12 +12,15 @@ type joinOperator struct {
 	row    []byte
 	key    []byte
 	out    func(Row)
-	bytes  int // of rows that the message at hand gave
+	bytes  int   // of rows that the message at hand gave
+	why    error // for which emit ends its pairs
 
 	clocks   [2]Clock // nil until they are needed
 	worked   bool     // since the last Shrink
 	unloaded uint64   // messages that Load has yet to be given
 }
+
+var errPushedBytes = fmt.Errorf("it matches so many messages that its rows exceed %d bytes", pushedBytesMax)
 
 // Operator makes the join run continuously.
 func (j *Join) Operator() (Operator, error) { return newJoinOperator(j), nil }
@@ -68,7 +71,8 @@ func (o *joinOperator) Adopt(old Operator) {
 	o.tallies = from.tallies
 	o.horizon = from.horizon
 	o.buf = from.buf
-	o.roundedKeys = from.roundedKeys
+	o.roundedKeys, o.deadlines = from.roundedKeys, from.deadlines
+	o.reschedule()
 	o.worked = true
 }
 
@@ -77,9 +81,9 @@ func (o *joinOperator) Push(source int, m *Message, emit func(Row)) error {
 	o.out = emit
 	o.bytes = 0
 	o.worked = true
-	if !o.push(uint8(source), m) {
-		return fmt.Errorf("on the %s side, it matches so many messages that its rows exceed %d bytes",
-			[...]string{"left", "right"}[source], pushedBytesMax)
+	o.why = errPushedBytes
+	if !o.push(uint8(source), m) { // the pairs that it has so far stay
+		o.skip(uint8(source), m, o.why)
 	}
 	o.counted[source].note(o.readers[source].values, false)
 	return nil
@@ -91,9 +95,7 @@ func (o *joinOperator) Advance(source int, ms int64, emit func(Row)) error {
 	o.bytes = 0
 	o.worked = true
 	o.advance(uint8(source), ms)
-	if !o.finalizeDue() {
-		return fmt.Errorf("the rows of one buffered message exceed %d bytes", pushedBytesMax)
-	}
+	o.finalizeDue()
 	return nil
 }
 
@@ -138,12 +140,20 @@ func (o *joinOperator) Clock(source int) Clock {
 // emitRow renders a row and passes it on.
 func (o *joinOperator) emitRow(p *pair) bool {
 	o.row = o.render.append(o.row[:0], p)
-	o.bytes += len(o.row)
-	if o.bytes > pushedBytesMax {
+	o.key = appendJoinKey(o.key[:0], p.key)
+	return o.give(p, Row{Key: o.key, JSON: o.row, TooLarge: len(o.row) > pushedBytesMax})
+}
+
+// give adds the times to p's row and passes it on, unless the message at hand has made too many.
+func (o *joinOperator) give(p *pair, row Row) bool {
+	if o.bytes += len(row.JSON); o.bytes > pushedBytesMax && o.probing {
 		return false
 	}
-	o.key = appendJoinKey(o.key[:0], p.key)
-	o.out(Row{Key: o.key, TimeMs: uint64(max(0, p.timeMs())), JSON: o.row})
+	row.TimeMs, row.SinceMs = uint64(max(0, p.timeMs())), Pair
+	if !p.sides[leftSide].present || !p.sides[rightSide].present {
+		row.SinceMs = p.timeMs() - o.sizeMs
+	}
+	o.out(row)
 	return true
 }
 
@@ -157,11 +167,6 @@ func (o *joinOperator) Counts() (c Counts) {
 	}
 	c.Matched = c.Scanned - c.Skipped - c.Late
 	return c
-}
-
-// FirstSkipped implements Counted.
-func (o *joinOperator) FirstSkipped() [2]Skip {
-	return [2]Skip{o.tallies[leftSide].firstSkipped, o.tallies[rightSide].firstSkipped}
 }
 
 // Unusable implements Counted.
@@ -182,14 +187,27 @@ func (o *joinOperator) Watermark(source int) (int64, bool) {
 
 // StartAt implements Windowed.
 func (o *joinOperator) StartAt(source int, watermarkMs int64) {
-	o.advance(uint8(source), watermarkMs)
+	if t := &o.tallies[source]; watermarkMs >= -timeMsMax {
+		t.seen, t.latestMs = true, min(watermarkMs, timeMsMax)
+	}
 	if ms, ok := o.watermark(); ok {
 		o.horizon = ms + o.latenessMs - o.sizeMs
 	}
 }
 
 // Reach implements Windowed.
-func (o *joinOperator) Reach(ms int64) int64 { return ms + o.sizeMs + o.latenessMs }
+func (o *joinOperator) Reach(ms int64) int64 {
+	if o.deadlines && o.hasDeadlines() {
+		return ms + o.latenessMs
+	}
+	return ms + o.SpanMs()
+}
+
+// SpanMs implements Paced.
+func (o *joinOperator) SpanMs() int64 { return o.sizeMs + o.latenessMs }
+
+// Outer implements Paced.
+func (o *joinOperator) Outer(source int) bool { return o.outer[source] }
 
 // Rewind implements Windowed.
 func (o *joinOperator) Rewind(source int, ms int64) {
@@ -213,7 +231,7 @@ func (o *joinOperator) Order() (first int, both bool) {
 	case !r.seen:
 		return int(rightSide), false
 	case r.latestMs < l.latestMs:
-		return int(rightSide), l.latestMs-r.latestMs <= o.sizeMs+o.latenessMs
+		return int(rightSide), l.latestMs-r.latestMs <= o.SpanMs()
 	}
-	return int(leftSide), r.latestMs-l.latestMs <= o.sizeMs+o.latenessMs
+	return int(leftSide), r.latestMs-l.latestMs <= o.SpanMs()
 }

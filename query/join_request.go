@@ -91,6 +91,7 @@ func (r *JoinRequest) compile() (*Join, error) {
 			return nil, err
 		}
 	}
+	j.boundMs = [2]int64{j.sizeMs, j.sizeMs}
 	return j, nil
 }
 

@@ -16,8 +16,10 @@ import (
 const joinStateVersion = 2
 
 const (
-	stateRight   = 1
-	stateMatched = 2
+	stateRight    = 1
+	stateMatched  = 2
+	stateSettled  = 4
+	stateReported = 8
 )
 
 var errJoinState = errors.New("the join's state is damaged or belongs to another join")
@@ -39,11 +41,17 @@ func (o *joinOperator) appendWaiting(b []byte, d joinDue) []byte {
 	if e.matched {
 		flags |= stateMatched
 	}
+	if e.settled {
+		flags |= stateSettled
+	}
+	if e.reported {
+		flags |= stateReported
+	}
 	b = binary.AppendVarint(append(b, flags), e.timeMs)
 	b = binary.AppendUvarint(b, uint64(e.topic))
 	b = binary.AppendUvarint(b, uint64(e.partition))
 	b = binary.AppendUvarint(b, e.offset)
-	b = binary.AppendUvarint(b, uint64(d.dueMs-e.timeMs-o.sizeMs))
+	b = binary.AppendUvarint(b, uint64(max(d.dueMs-e.timeMs-o.sizeMs, 0)))
 	for _, text := range [][]byte{o.buf.key(d.slot), o.buf.shown(d.slot)} {
 		b = append(binary.AppendUvarint(b, uint64(len(text))), text...)
 	}
@@ -126,7 +134,9 @@ func (o *joinOperator) restoreWaiting(r *codec.Reader, hasTopic bool) (joinDue, 
 	later := r.Uvarint()
 	key, shown := r.Prefixed(), r.Prefixed()
 	switch {
-	case r.Failed(), flags > stateRight|stateMatched, o.once && flags&stateMatched != 0:
+	case r.Failed(), flags >= 2*stateReported, flags >= stateSettled && !o.deadlines:
+		return joinDue{}, false
+	case o.once && flags&(stateMatched|stateReported) == stateMatched:
 		return joinDue{}, false
 	case !inTime(timeMs), max(topic, partition) > math.MaxUint32, later > timeMsMax:
 		return joinDue{}, false
@@ -136,8 +146,12 @@ func (o *joinOperator) restoreWaiting(r *codec.Reader, hasTopic bool) (joinDue, 
 	e := joinEntry{
 		timeMs: timeMs, offset: offset, topic: uint32(topic), partition: uint32(partition),
 		side: flags & stateRight, matched: flags&stateMatched != 0,
+		settled: flags&stateSettled != 0, reported: flags&stateReported != 0,
 	}
-	dueMs := timeMs + o.sizeMs + int64(later)
+	dueMs := o.dueMs(&e)
+	if later > 0 {
+		dueMs = timeMs + o.sizeMs + int64(later)
+	}
 	return joinDue{dueMs, o.buf.add(e, key, shown, dueMs)}, true
 }
 
@@ -166,7 +180,7 @@ func (o *joinOperator) Save() func([]byte, int) ([]byte, bool) {
 	return func(b []byte, bytes int) ([]byte, bool) {
 		from := len(b)
 		if !begun {
-			b, begun = o.appendHead(appendSavedStart(b, o.meaning())), true
+			b, begun = o.appendHead(appendSavedStart(b, o.meaning(), o.deadlines)), true
 		}
 		for ; unsaved > 0 && len(b)-from < max(bytes, 1); place++ {
 			if d := *o.buf.due.at(place); !o.buf.hasLeft(d) {
@@ -189,7 +203,7 @@ func (o *joinOperator) appendHead(b []byte) []byte {
 func (o *joinOperator) Load(piece []byte) (last bool, err error) {
 	r := codec.NewReader(piece)
 	if o.unloaded == 0 {
-		readSavedStart(&r, o.meaning())
+		o.deadlines = readSavedStart(&r, o.meaning())
 		o.readSides(&r, true)
 		o.horizon = r.Varint()
 		o.roundedKeys = r.Bool()

@@ -97,7 +97,7 @@ func (t *LookupTable) Put(m *Message) {
 		var err error
 		if row, err = t.encode(t.encoded[:0], m); err != nil { // an older row would be a wrong answer
 			t.stats.Skipped++
-			t.stats.FirstSkipped.note(m, err)
+			t.stats.FirstSkipped.Note(m, err)
 			row, e.deleted = nil, true
 		} else if cap(row) <= arenaChunkBytes {
 			t.encoded = row

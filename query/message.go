@@ -3,6 +3,7 @@ package query
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 )
@@ -94,9 +95,16 @@ func ParsePath(s string) (Path, error) {
 	return p, nil
 }
 
+// Pair is the SinceMs of a row that is made of two messages, and needs no others.
+const Pair = math.MaxInt64
+
 // Row is a line of output.
 type Row struct {
 	Key    []byte // what the row is about: message key of what a pipeline writes
 	TimeMs uint64 // event time
 	JSON   []byte // one object
+
+	// Of a continuous query.
+	TooLarge bool  // JSON was cut short, and is of no use
+	SinceMs  int64 // of a Windowed one: the row is right only if no message from that event time on was left out
 }

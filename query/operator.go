@@ -6,7 +6,8 @@ type Operator interface {
 	// Push takes the next message of a source: 0, or of a join 0 for left and 1 for right. Rows that are final now are
 	// given to emit, which must copy what it keeps. An error is final: the operator cannot go on.
 	Push(source int, m *Message, emit func(Row)) error
-	// Dropped reports whether the message of the last Push was late, or why it was skipped.
+	// Dropped reports whether the message of the last Push was late, or why it was skipped. A late message is
+	// missing from a row, but may be in other hopping windows.
 	Dropped() (late bool, why error)
 
 	// Restore takes a whole state, as earlier releases have logged it in steps. Called first, if at all. An error: the
@@ -55,6 +56,10 @@ type Paced interface {
 	Order() (first int, both bool)
 	// NextExpiry is the time that both sources must reach before a message leaves its memory, with or without a row.
 	NextExpiry() (ms int64, ok bool)
+	// SpanMs is how far one source may be ahead of the other, for Order.
+	SpanMs() int64
+	// Outer reports whether a message of the source has a row even without a partner.
+	Outer(source int) bool
 }
 
 // Clock finds a message's event time, if it has one. It belongs to one goroutine. Nil stands for the log's time.
@@ -68,7 +73,7 @@ type Windowed interface {
 	Latest(source int) (ms int64, ok bool)
 	// Watermark is Latest less the allowed lateness, unless windows were closed further on with less lateness.
 	Watermark(source int) (ms int64, ok bool)
-	// StartAt gives a source of a new operator that watermark, whatever lateness is allowed now or later.
+	// StartAt gives a source that watermark, whatever lateness is allowed now or later. It must have none, or that one.
 	StartAt(source int, watermarkMs int64)
 	// Reach is the latest event time that can be pushed without harm to a message of ms that is still to come.
 	Reach(ms int64) int64
@@ -84,6 +89,19 @@ type Windowed interface {
 	NextDue(source int) (ms int64, ok bool)
 	// LatenessMs is allowed_lateness_ms.
 	LatenessMs() int64
+
+	// Upgrade switches to today's rules, and reports whether they differ from those of 0.8.0 for this operator. A new
+	// operator has the old ones, because the steps of that release must be replayed as they ran. A save keeps the switch.
+	Upgrade() bool
+	// TimeName is the name of a source's event time in RowTimes. False: it is an expression.
+	TimeName(source int) (string, bool)
+	// RowTimes is for when all sources have reached ms, and all rows that are due by then were given.
+	RowTimes(ms int64) RowTimes
+	// NeedsFrom is the event time from which on messages make up the state at a watermark. If that has no bound, as with
+	// sessions, it is one that mostly suffices, and all is false.
+	NeedsFrom(watermarkMs int64) (ms int64, all bool)
+	// Timing is the same text for operators whose rows are due at the same watermarks.
+	Timing() string
 }
 
 // AsWindowed returns nil if event time does not matter to op.
@@ -113,9 +131,7 @@ type Metered interface {
 // Counted is an Operator that counts what it was given, over all its life.
 type Counted interface {
 	Counts() Counts
-	// FirstSkipped is by source. It is not part of the state, so it starts anew with Restore.
-	FirstSkipped() [2]Skip
-	// Unusable counts the values of the wrong type, by source and field. It starts anew likewise.
+	// Unusable counts the values of the wrong type, by source and field. It is not part of the state.
 	Unusable() [2]map[string]int
 }
 
@@ -124,5 +140,5 @@ type Counts struct {
 	Scanned uint64 // that were pushed
 	Matched uint64 // that are part of the rows, or may be
 	Skipped uint64 // that do not decode, or have no time where one is needed
-	Late    uint64 // that came when their windows were closed
+	Late    uint64 // that came after a row of theirs was due
 }

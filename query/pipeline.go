@@ -8,9 +8,8 @@ import (
 //
 // Without measures, every match yields a row immediately. With measures, a window's row is emitted when the watermark
 // (the latest event time seen, minus allowed_lateness_ms) reaches the window's end. Every message that decodes advances
-// the watermark, even if the filter rejects it, so a rare match does not wait for the next one. A message whose windows
-// are all closed is late, and is dropped and counted. An open session accepts any message that belongs to it, however
-// old.
+// the watermark, even if the filter rejects it, so a rare match does not wait for the next one. A message that
+// misses one of its windows is late, and is counted. It still goes into those that are open.
 //
 // Rows that close together are ordered by window end, window start and group. So tumbling and hopping windows yield
 // their rows in the same order as a batch run.
@@ -25,16 +24,16 @@ type queryOperator struct {
 	scan    jsonscan.Scanner
 	closed  *closedRows // of a statement with groups
 
-	firstSkipped Skip
-	counted      FieldCounts
-	dropped      drop
-	stray        bool        // the message at hand does not move the watermark
-	full         func() bool // may be nil
-	clock        Clock       // nil until it is needed
-	worked       bool        // since the last Shrink
+	counted FieldCounts
+	dropped drop
+	stray   bool        // the message at hand does not move the watermark
+	full    func() bool // may be nil
+	clock   Clock       // nil until it is needed
+	worked  bool        // since the last Shrink
 
-	unloaded uint64 // cells that Load has yet to be given
-	loading  int32  // the group of the last one
+	unloaded         uint64 // cells that Load has yet to be given
+	unloadedSessions uint64 // closed ones, likewise
+	loading          int32  // the group of the last one
 }
 
 // Operator makes the query run continuously. The error is a *RequestError: it aggregates without a window.
@@ -60,7 +59,7 @@ func (o *queryOperator) MemoryBytes() int {
 	}
 	if a := o.groups; a != nil {
 		n += a.footprint().held + cap(a.key) + cap(a.formerKey) + cap(a.canonical.out) + cap(a.canonical.spare)
-		n += 4 * (cap(a.near) + cap(a.ofRow))
+		n += 4*(cap(a.near)+cap(a.ofRow)) + a.sessions.memoryBytes()
 	}
 	return n
 }
@@ -98,7 +97,6 @@ func (o *queryOperator) CanAdopt(old Operator) error {
 func (o *queryOperator) Adopt(old Operator) {
 	from := old.(*queryOperator)
 	o.counts = from.counts
-	o.firstSkipped = from.firstSkipped
 	o.worked = true
 	if from.groups != nil {
 		o.started = from.started
@@ -110,9 +108,6 @@ func (o *queryOperator) Adopt(old Operator) {
 
 // Counts implements Counted.
 func (o *queryOperator) Counts() Counts { return o.counts }
-
-// FirstSkipped implements Counted.
-func (o *queryOperator) FirstSkipped() [2]Skip { return [2]Skip{o.firstSkipped} }
 
 // Unusable implements Counted.
 func (o *queryOperator) Unusable() [2]map[string]int {
@@ -176,8 +171,7 @@ func (o *queryOperator) Reach(ms int64) int64 {
 	if w.sessions() {
 		return ms + w.lateness
 	}
-	nextEnd := w.lastStart(ms-w.size) + w.advance + w.size
-	return nextEnd - 1 + w.lateness
+	return w.firstStart(ms) + w.size - 1 + w.lateness
 }
 
 // LatenessMs implements Windowed.
@@ -202,6 +196,7 @@ func (o *queryOperator) NextDue(int) (int64, bool) {
 // Rewind implements Windowed.
 func (o *queryOperator) Rewind(_ int, ms int64) {
 	o.newest, o.groups.horizon = ms, ms-o.q.window.lateness
+	o.groups.sessions = closedSessions{guarded: o.groups.sessions.guarded}
 	if o.closed != nil { // their windows may open again, without the rows that led them
 		o.closed.leaders = newLeaders(o.sql.Program)
 	}
@@ -227,13 +222,12 @@ func (o *queryOperator) Push(_ int, m *Message, emit func(Row)) error {
 	case what == skipped:
 		o.counts.Skipped++
 		o.dropped.why = o.why
-		o.firstSkipped.note(m, o.why)
 		return nil
 	case what == unmatched:
 		o.timeOf(m)
 	case o.groups == nil:
 		o.counts.Matched++
-		return o.pass(m, emit)
+		o.pass(m, emit)
 	case o.closed != nil && o.closed.leaders.exclude(o.groups, o.values, o.time.ms):
 		o.counts.Matched++
 	case o.groups.add(o.values, o.time.ms):
@@ -249,15 +243,13 @@ func (o *queryOperator) Push(_ int, m *Message, emit func(Row)) error {
 }
 
 // pass gives a match out as it is.
-func (o *queryOperator) pass(m *Message, emit func(Row)) error {
+func (o *queryOperator) pass(m *Message, emit func(Row)) {
 	if o.sql != nil {
-		return o.passSelect(m, emit)
+		o.passSelect(m, emit)
+		return
 	}
 	o.row = o.appendRow(o.row[:0], rowBytesMax)
-	if len(o.row) > rowBytesMax {
-		return errRowTooLarge(m)
-	}
-	row := Row{TimeMs: m.TimeMs, JSON: o.row}
+	row := Row{TimeMs: m.TimeMs, JSON: o.row, TooLarge: len(o.row) > rowBytesMax}
 	if m.HasKey {
 		row.Key = m.Key
 	}
@@ -265,7 +257,6 @@ func (o *queryOperator) pass(m *Message, emit func(Row)) error {
 		row.TimeMs = uint64(o.time.ms)
 	}
 	emit(row)
-	return nil
 }
 
 // Advance implements Windowed.
@@ -275,6 +266,7 @@ func (o *queryOperator) Advance(_ int, ms int64, emit func(Row)) error {
 	}
 	if o.started { // windows that were adopted may have been closed with less lateness
 		o.groups.horizon = max(o.groups.horizon, o.newest-o.q.window.lateness)
+		o.groups.sessions.forget(o.groups.horizon - o.q.window.size)
 	}
 	return o.Flush(emit)
 }
@@ -302,26 +294,43 @@ func (o *queryOperator) Flush(emit func(Row)) error {
 		return o.flushSelect(emit)
 	}
 	for o.due() && (o.full == nil || !o.full()) {
-		if err := o.closeNext(emit); err != nil {
-			return err
-		}
+		o.closeNext(emit)
 	}
 	return nil
 }
 
 // closeNext gives the next row, and forgets its window.
-func (o *queryOperator) closeNext(emit func(Row)) (err error) {
+func (o *queryOperator) closeNext(emit func(Row)) {
 	a := o.groups
 	g, cells := a.next(), a.cellsOfNext()
-	if o.row, err = a.appendAggregate(o.row[:0], g, cells); err != nil {
-		return err
-	}
-	row := Row{TimeMs: uint64(max(g.end-1, 0)), JSON: o.row}
+	row := o.rowOf(g)
+	var err error
+	o.row, err = a.appendAggregate(o.row[:0], g, cells)
+	row.JSON, row.TooLarge = o.row, err != nil
 	if len(o.q.groups) > 0 {
 		row.Key = o.q.appendKeyText(nil, a.keys.get(g.key), true)
 	}
 	emit(row)
 	a.closeNext()
 	o.worked = true
-	return nil
+}
+
+// rowOf has the times of the row of g's next window.
+func (o *queryOperator) rowOf(g *group) Row {
+	row := Row{TimeMs: uint64(max(g.end-1, 0)), SinceMs: g.start}
+	if o.q.window.sessions() {
+		row.SinceMs -= o.q.window.size - 1
+	}
+	if p := o.q.program; p != nil && p.join != nil {
+		row.SinceMs -= p.join.sizeMs
+	}
+	return row
+}
+
+// Upgrade implements Windowed.
+func (o *queryOperator) Upgrade() bool {
+	s := &o.groups.sessions
+	changed := o.q.window.sessions() && !s.guarded
+	s.guarded = s.guarded || changed
+	return changed
 }

@@ -153,12 +153,13 @@ func (o *queryOperator) Save() func([]byte, int) ([]byte, bool) {
 	a, begun := o.groups, false
 	id, c := none, none        // the next cell; none: the first of that group
 	var members unsavedMembers // of the cell before
+	var closed []closedSession
 	return func(b []byte, bytes int) ([]byte, bool) {
 		from := len(b)
 		if !begun {
 			b, begun = o.appendHead(b), true
 			if a != nil {
-				id = a.groupAfter(none)
+				id, closed = a.groupAfter(none), a.sessions.queue
 			}
 		}
 		for id != none || len(members) > 0 {
@@ -181,17 +182,24 @@ func (o *queryOperator) Save() func([]byte, int) ([]byte, bool) {
 				id = a.groupAfter(id)
 			}
 		}
-		return b, true
+		for ; len(closed) > 0 && len(b)-from < max(bytes, 1); closed = closed[1:] {
+			b = closed[0].appendTo(b)
+		}
+		return b, len(closed) == 0
 	}
 }
 
 // appendHead encodes what a saved state has before its cells.
 func (o *queryOperator) appendHead(b []byte) []byte {
-	b = o.appendProgress(appendSavedStart(b, o.q.meaning()))
+	guarded := o.groups != nil && o.groups.sessions.guarded
+	b = o.appendProgress(appendSavedStart(b, o.q.meaning(), guarded))
 	if a := o.groups; a != nil {
 		b = binary.AppendVarint(b, a.horizon)
 		b = binary.AppendUvarint(b, a.arrivals)
 		b = binary.AppendUvarint(b, uint64(a.cells.count))
+	}
+	if guarded {
+		b = binary.AppendUvarint(b, uint64(len(o.groups.sessions.queue)))
 	}
 	return b
 }
@@ -207,6 +215,11 @@ func (o *queryOperator) Load(piece []byte) (last bool, err error) {
 			sets.restoreMember(&r, &o.scan, o.groups.lastRestored)
 			continue
 		}
+		if o.unloaded == 0 {
+			o.groups.sessions.read(&r)
+			o.unloadedSessions--
+			continue
+		}
 		if length := r.Uvarint(); length > 0 {
 			o.loading = o.readGroup(&r, length-1)
 		}
@@ -219,19 +232,23 @@ func (o *queryOperator) Load(piece []byte) (last bool, err error) {
 	return !o.isLoading(), nil
 }
 
-// isLoading reports whether Load has yet to be given cells, or members of the last one.
+// isLoading reports whether Load has yet to be given cells, members of the last one, or closed sessions.
 func (o *queryOperator) isLoading() bool {
-	return o.unloaded > 0 || (o.groups != nil && o.groups.cells.unloadedSets() != nil)
+	return o.unloaded > 0 || o.unloadedSessions > 0 || (o.groups != nil && o.groups.cells.unloadedSets() != nil)
 }
 
 func (o *queryOperator) readHead(r *codec.Reader) {
-	readSavedStart(r, o.q.meaning())
+	guarded := readSavedStart(r, o.q.meaning())
 	o.readProgress(r)
 	if a := o.groups; a != nil {
 		a.horizon = r.Varint()
 		a.arrivals = r.Uvarint()
 		o.unloaded = r.Uvarint()
 		r.Require(a.horizon <= timeMsMax)
+	}
+	r.Require(!guarded || (o.groups != nil && o.Upgrade()))
+	if guarded && !r.Failed() {
+		o.unloadedSessions = r.Uvarint()
 	}
 	o.loading = none
 }
@@ -245,6 +262,9 @@ func (o *queryOperator) StateBytes() int {
 		return n
 	}
 	n += varintBytes(a.horizon) + uvarintBytes(a.arrivals) + uvarintBytes(uint64(a.cells.count))
+	if closed := len(a.sessions.queue); a.sessions.guarded {
+		n += uvarintBytes(uint64(closed)) + closed*closedSessionBytes
+	}
 	n += a.keys.used + a.keys.used/127 // a long key's length takes more than the byte that each cell has for it
 	return n + int(a.cells.count)*(1+a.cells.emptySavedBytes()) + a.cells.savedBytes + a.cells.collected().saved
 }

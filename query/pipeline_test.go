@@ -37,7 +37,7 @@ func (f *continuous) push(m *Message) {
 	once := *m
 	once.Key, once.Value = bytes.Clone(m.Key), bytes.Clone(m.Value)
 	err := f.op.Push(0, &once, func(r Row) {
-		f.rows = append(f.rows, Row{bytes.Clone(r.Key), r.TimeMs, bytes.Clone(r.JSON)})
+		f.rows = append(f.rows, Row{Key: bytes.Clone(r.Key), TimeMs: r.TimeMs, JSON: bytes.Clone(r.JSON)})
 	})
 	if err != nil {
 		f.t.Fatalf("%s: %v", m.Value, err)

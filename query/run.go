@@ -289,7 +289,7 @@ func (r *execution) tally(m *Message, what verdict) {
 	switch what {
 	case skipped:
 		r.result.Skipped++
-		r.result.FirstSkipped.note(m, r.why)
+		r.result.FirstSkipped.Note(m, r.why)
 	case matched:
 		r.result.Matched++
 	}

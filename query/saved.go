@@ -12,6 +12,7 @@ import (
 
 const (
 	savedVersion      = 3 // of what Save writes; Restore takes the lower ones
+	upgradedVersion   = 4 // the same, after Windowed.Upgrade has changed the rules
 	savedStartBytes   = 1 + 8
 	savedHeadBytesMax = 128
 )
@@ -44,12 +45,18 @@ func (m meaning) fingerprint() uint64 {
 	return h.Sum64()
 }
 
-func appendSavedStart(b []byte, m meaning) []byte {
-	return binary.LittleEndian.AppendUint64(append(b, savedVersion), m.fingerprint())
+func appendSavedStart(b []byte, m meaning, upgraded bool) []byte {
+	version := byte(savedVersion)
+	if upgraded {
+		version = upgradedVersion
+	}
+	return binary.LittleEndian.AppendUint64(append(b, version), m.fingerprint())
 }
 
-func readSavedStart(r *codec.Reader, m meaning) {
-	r.Require(r.Uint8() == savedVersion && r.Uint64() == m.fingerprint())
+func readSavedStart(r *codec.Reader, m meaning) (upgraded bool) {
+	version := r.Uint8()
+	r.Require((version == savedVersion || version == upgradedVersion) && r.Uint64() == m.fingerprint())
+	return version == upgradedVersion
 }
 
 func uvarintBytes(n uint64) int { return (bits.Len64(n|1) + 6) / 7 }

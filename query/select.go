@@ -52,6 +52,8 @@ type JoinedSide struct {
 	Time   *Expr   // nil: the log's time
 	Filter *Expr   // a message that does not meet it is in no row, not even as an outer one; may be nil
 	Outer  bool    // a message without a partner has a row
+
+	BoundMs int64 // no partner is later than a message by more, in whole milliseconds; not negative
 }
 
 // Lookup adds to each row the newest message with a given key of a compacted topic.

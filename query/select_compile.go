@@ -138,7 +138,7 @@ func (p *Program) compileJoin() {
 	p.join = &Join{program: p, sizeMs: p.Join.SizeMs, latenessMs: p.AllowedLatenessMs}
 	for i := range p.Join.Sides {
 		side := &p.Join.Sides[i]
-		p.join.outer[i] = side.Outer
+		p.join.outer[i], p.join.boundMs[i] = side.Outer, side.BoundMs
 		p.join.sides[i] = joinSide{
 			program: p, number: i, fields: new(fieldSet), keys: make([]int, len(side.Keys)), limit: scanMax,
 		}

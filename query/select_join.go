@@ -120,13 +120,11 @@ func (j *joiner) feed(row *selectRow) {
 }
 
 // selectJoinOperator is a continuous join whose pairs go on to the rest of a statement.
-//
-// A pair that is still to come has messages that the join has not finalized, so none is more than the join's size
-// behind its horizon. That is the watermark of the windows.
 type selectJoinOperator struct {
 	*joinOperator
 	rest    *queryOperator
-	err     error // of the pair at hand
+	side    uint8 // whose time its windows go by
+	missed  bool  // a pair of the message at hand was in a closed window
 	loading bool  // the join's state is loaded, and that of rest follows
 
 	workBefore int // on pairs, before those of the message at hand
@@ -136,8 +134,12 @@ func newSelectJoinOperator(p *Program, rest *queryOperator) *selectJoinOperator 
 	o := &selectJoinOperator{joinOperator: newJoinOperator(p.join), rest: rest}
 	o.emit, o.proceeds = o.takePair, o.withinWork
 	o.feed(rest.sql)
+	o.side, _ = p.sideOfTime(p.WindowTime)
 	return o
 }
+
+// windowsLagMs is how far the watermark of the windows is behind that of the join.
+func (o *selectJoinOperator) windowsLagMs() int64 { return o.waitMs(o.side) }
 
 func (o *selectJoinOperator) takePair(p *pair) bool {
 	rest := o.rest
@@ -145,22 +147,19 @@ func (o *selectJoinOperator) takePair(p *pair) bool {
 	rest.sql.readPair(p)
 	switch what := rest.judgeRow(nil); {
 	case what == unmatched:
-	case what == skipped || (rest.groups != nil && rest.groups.add(rest.values, rest.time.ms)):
+	case what == skipped:
 		rest.sql.counts.noteUnusable(rest.sql.WindowTime)
-	case rest.groups == nil:
-		row := Row{TimeMs: uint64(max(0, p.timeMs()))}
+	case rest.groups != nil:
+		o.missed = rest.groups.add(rest.values, rest.time.ms) || o.missed
+	default:
+		var row Row
 		if len(p.key) > 0 {
 			o.key = appendJoinKey(o.key[:0], p.key)
 			row.Key = o.key
 		}
-		if row, o.err = rest.render(rest.sql.output, row); o.err != nil {
+		if !o.give(p, rest.render(rest.sql.output, row)) {
 			return false
 		}
-		o.bytes += len(row.JSON)
-		if o.bytes > pushedBytesMax {
-			return false
-		}
-		o.out(row)
 	}
 	if !p.sides[leftSide].present || !p.sides[rightSide].present { // time has made this row, not the message at hand
 		o.workBefore = o.work()
@@ -179,22 +178,28 @@ func (o *selectJoinOperator) work() int { return o.rest.sql.pairsWork + o.rest.s
 
 // withinWork reports whether the message at hand may have another pair.
 func (o *selectJoinOperator) withinWork() bool {
-	if o.work()-o.workBefore > pushedWorkMax {
-		o.err = errPushedWork
+	if o.work()-o.workBefore <= pushedWorkMax || !o.probing {
+		return true
 	}
-	return o.err == nil
+	o.why = errPushedWork
+	return false
 }
 
 // Push implements Operator.
 func (o *selectJoinOperator) Push(source int, m *Message, emit func(Row)) error {
-	o.workBefore = o.work()
-	return o.follow(o.joinOperator.Push(source, m, emit), emit)
+	o.workBefore, o.missed = o.work(), false
+	err := o.joinOperator.Push(source, m, emit)
+	if o.missed && !o.lastDrop.late && o.lastDrop.why == nil {
+		o.noteLate(uint8(source))
+	}
+	return o.follow(err, emit)
 }
 
 // PushStray implements Windowed.
 func (o *selectJoinOperator) PushStray(source int, m *Message, emit func(Row)) error {
-	o.workBefore = o.work()
-	return o.follow(o.joinOperator.PushStray(source, m, emit), emit)
+	o.stray = true
+	defer func() { o.stray = false }()
+	return o.Push(source, m, emit)
 }
 
 // Advance implements Windowed.
@@ -204,14 +209,11 @@ func (o *selectJoinOperator) Advance(source int, ms int64, emit func(Row)) error
 
 // follow closes the windows that the join has passed.
 func (o *selectJoinOperator) follow(err error, emit func(Row)) error {
-	switch {
-	case o.err != nil:
-		return o.err
-	case err != nil || o.rest.groups == nil || o.horizon == math.MinInt64:
+	if err != nil || o.rest.groups == nil || o.horizon == math.MinInt64 {
 		return err
 	}
 	o.finalizeDue() // after Adopt with less lateness, a late message may have moved the horizon
-	return o.rest.Advance(0, o.horizon-o.sizeMs, emit)
+	return o.rest.Advance(0, o.horizon+o.sizeMs-o.windowsLagMs(), emit)
 }
 
 // NextDue implements Windowed.
@@ -221,7 +223,7 @@ func (o *selectJoinOperator) NextDue(source int) (int64, bool) {
 		return ms, due
 	}
 	end, open := o.rest.NextDue(0)
-	end += 2*o.sizeMs + o.latenessMs
+	end += o.windowsLagMs() + o.latenessMs
 	if o.rest.Pending() {
 		end = min(end, o.tallies[source].latestMs)
 	}
@@ -231,20 +233,11 @@ func (o *selectJoinOperator) NextDue(source int) (int64, bool) {
 	return ms, due
 }
 
-// StartAt implements Windowed. All windows up to the watermark count as closed: how far they had trailed it depends on
-// the interval of the definition before.
-func (o *selectJoinOperator) StartAt(source int, watermarkMs int64) {
-	o.joinOperator.StartAt(source, watermarkMs)
-	if o.rest.groups != nil && o.horizon != math.MinInt64 {
-		o.rest.StartAt(0, o.horizon+o.sizeMs)
-	}
-}
-
 // Rewind implements Windowed.
 func (o *selectJoinOperator) Rewind(source int, ms int64) {
 	o.joinOperator.Rewind(source, ms)
 	if o.rest.groups != nil {
-		o.rest.Rewind(0, max(o.horizon, o.sizeMs-timeMsMax)-o.sizeMs)
+		o.rest.Rewind(0, max(o.horizon, o.sizeMs-timeMsMax)+o.sizeMs-o.windowsLagMs())
 	}
 }
 

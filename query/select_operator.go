@@ -33,13 +33,8 @@ func (p *Program) checkContinuous() error {
 		return err
 	}
 	if p.Join != nil {
-		for i, side := range p.Join.Sides {
-			if side.Time == nil {
-				side.Time = logTime(i)
-			}
-			if side.Time.Canonical() == p.WindowTime.Canonical() {
-				return nil
-			}
+		if _, ok := p.sideOfTime(p.WindowTime); ok {
+			return nil
 		}
 		return badQuery("the window's time", "must be one of the two times in the join's interval")
 	}
@@ -89,26 +84,29 @@ func (o *queryOperator) flushSelect(emit func(Row)) error {
 }
 
 // closeSelect closes the next group's window, or that of all groups if their rows are ranked.
-func (o *queryOperator) closeSelect() (err error) {
+func (o *queryOperator) closeSelect() error {
 	a, c := o.groups, o.closed
 	o.worked = true
 	if !c.row.ranksRows() {
 		if c.row.read(a) {
-			c.single[0].Row, err = o.render(c.row.projection, o.rowOfNext())
+			c.single[0].Row = o.render(c.row.projection, o.rowOfNext())
 			c.ready = c.single[:]
 		}
 		a.closeNext()
-		return err
+		return nil
 	}
 	c.window.bytesMax = 2*rowBytesMax + rankedPerStateByte*a.countedBytes()
-	for start := a.next().start; a.next() != nil && a.next().start == start && err == nil; a.closeNext() {
+	var tooLarge []rankedRow
+	for start := a.next().start; a.next() != nil && a.next().start == start; a.closeNext() {
 		if c.row.read(a) && c.window.admits(c.row.projection) {
 			row := o.rowOfNext()
 			row.Key = c.row.messageKey(row.Key, &o.key)
-			err = c.window.add(c.row.projection, row)
+			if c.window.add(c.row.projection, row) != nil {
+				tooLarge = append(tooLarge, rankedRow{Row: Row{TimeMs: row.TimeMs, TooLarge: true}})
+			}
 		}
 		if c.window.seenBytes > c.window.bytesMax {
-			err = errRankedBytes
+			return errRankedBytes
 		}
 	}
 	c.readyBytes = c.window.memoryBytes()
@@ -116,8 +114,8 @@ func (o *queryOperator) closeSelect() (err error) {
 	if cutBy != "" {
 		return errRankedBytes
 	}
-	c.ready = rows
-	return err
+	c.ready = append(rows, tooLarge...)
+	return nil
 }
 
 // The rows of a window are in memory together while they are ranked. Expressions can make them far larger than the
@@ -130,7 +128,7 @@ var errRankedBytes = errors.New("the rows of a window are too large for DISTINCT
 // rowOfNext has the key and the time of the row of the window that closes next.
 func (o *queryOperator) rowOfNext() Row {
 	g := o.groups.next()
-	row := Row{TimeMs: uint64(max(g.end-1, 0))}
+	row := o.rowOf(g)
 	c := o.closed
 	if len(o.q.groups) > 0 {
 		c.groupKey = o.q.appendKeyText(c.groupKey[:0], o.groups.keys.get(g.key), true)
@@ -140,21 +138,21 @@ func (o *queryOperator) rowOfNext() Row {
 }
 
 // render completes a row, which is valid until the next one.
-func (o *queryOperator) render(p *projection, row Row) (_ Row, err error) {
+func (o *queryOperator) render(p *projection, row Row) Row {
+	var err error
 	o.row, err = p.appendRow(o.row[:0])
-	return Row{Key: p.messageKey(row.Key, &o.key), TimeMs: row.TimeMs, JSON: o.row}, err
+	row.Key, row.JSON = p.messageKey(row.Key, &o.key), o.row
+	row.TooLarge = err != nil
+	return row
 }
 
 // passSelect is pass for a Program's query.
-func (o *queryOperator) passSelect(m *Message, emit func(Row)) (err error) {
+func (o *queryOperator) passSelect(m *Message, emit func(Row)) {
 	row := Row{TimeMs: m.TimeMs}
 	if m.HasKey {
 		row.Key = m.Key
 	}
-	if row, err = o.render(o.sql.output, row); err == nil {
-		emit(row)
-	}
-	return err
+	emit(o.render(o.sql.output, row))
 }
 
 // shrinkSelect replaces what holds buffers and messages.

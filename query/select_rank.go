@@ -102,8 +102,8 @@ func (r *ranking) add(o *projection, row Row) (err error) {
 	if textBytes(r.keys) > rowBytesMax {
 		return errSortKeyBytes
 	}
-	added := rankedRow{Row{bytes.Clone(row.Key), row.TimeMs, bytes.Clone(r.text)}, cloneValues(r.keys)}
-	r.keep(added)
+	row.Key, row.JSON = bytes.Clone(row.Key), bytes.Clone(r.text)
+	r.keep(rankedRow{row, cloneValues(r.keys)})
 	return nil
 }
 

@@ -452,46 +452,6 @@ func TestShortKeysThatDifferInAnyByteAreDifferentGroups(t *testing.T) {
 	}
 }
 
-func TestAJoinWithALongerIntervalDoesNotOpenAClosedWindowAgain(t *testing.T) {
-	const statement = "SELECT epoch_ms(window_start) AS start FROM t a JOIN t b ON a.k = b.k AND b.at BETWEEN " +
-		"a.at AND a.at + INTERVAL %d SECONDS GROUP BY TUMBLE(a.at, INTERVAL '10 seconds')"
-	op := shop.operator(t, fmt.Sprintf(statement, 1))
-	var rows []string
-	push := func(times ...int) {
-		for _, ms := range times {
-			for source := range 2 {
-				m := query.Message{Value: fmt.Appendf(nil, `{"k":%d,"at":%[1]d}`, ms)}
-				emit := func(row query.Row) { rows = append(rows, string(row.JSON)) }
-				if err := op.Push(source, &m, emit); err != nil {
-					t.Fatal(err)
-				}
-			}
-		}
-	}
-	push(1000, 30_000)
-	for _, seconds := range []int{30, 60} {
-		old := query.AsWindowed(op)
-		op = shop.operator(t, fmt.Sprintf(statement, seconds))
-		for source := range 2 {
-			ms, _ := old.Watermark(source)
-			query.AsWindowed(op).StartAt(source, ms)
-		}
-	}
-	saved := op.Save()
-	op = shop.operator(t, fmt.Sprintf(statement, 60))
-	for last := false; !last; {
-		var piece []byte
-		piece, last = saved(nil, 1<<20)
-		if _, err := op.Load(piece); err != nil {
-			t.Fatal(err)
-		}
-	}
-	push(2000, 30_001, 300_000)
-	if want := []string{`{"start":0}`, `{"start":30000}`}; !slices.Equal(rows, want) {
-		t.Errorf("got %v, want %v", rows, want)
-	}
-}
-
 func TestTheSumOfAConditionCountsTheRowsThatMeetIt(t *testing.T) {
 	_, rows := shop.run(t, "SELECT sum(quantity > 1) AS a, sum(at IN (5, 6)) AS b FROM orders", query.Limits{})
 	if !slices.Equal(rows, []string{`{"a":2,"b":0}`}) {

@@ -24,8 +24,8 @@ type Skip struct {
 	Topic     string // only if the source is a pattern
 }
 
-// note records that m was skipped, unless an earlier message was.
-func (s *Skip) note(m *Message, why error) {
+// Note records that m was skipped, unless an earlier message was.
+func (s *Skip) Note(m *Message, why error) {
 	if s.Reason == "" {
 		reason := why.Error()
 		*s = Skip{Partition: m.Partition, Offset: m.Offset, Reason: reason[:min(len(reason), reasonBytesMax)]}

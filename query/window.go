@@ -22,6 +22,9 @@ func (w *window) sessions() bool { return w.size > 0 && w.advance == 0 }
 // says so.
 func (w *window) lastStart(ts int64) int64 { return floorDiv(ts, w.advance) * w.advance }
 
+// firstStart is the start of the first window that ends after ts.
+func (w *window) firstStart(ts int64) int64 { return w.lastStart(ts-w.size) + w.advance }
+
 func (w *window) covers(start, ts int64) bool { return ts-start < w.size }
 
 // compile checks w, which may be nil, and takes its field.

@@ -219,6 +219,9 @@ func (a *aggregation) closeNext() {
 	s, w := &a.cells, &a.q.window
 	id := a.takeNext()
 	g := a.groups.at(id)
+	if a.sessions.guarded {
+		a.sessions.add(hashOfKey(a.keys.get(g.key)), g.end)
+	}
 	shared := false // with the window after this one
 	for i, c := range a.near {
 		at, next := s.at(c), a.near[min(i+1, len(a.near)-1)]

@@ -4,7 +4,8 @@ package query
 // clock. They have no effect on a batch run, which has all its messages.
 type TimeOptions struct {
 	IdleTimeoutMs *int64 // the silence after which event time runs on by itself; nil: never
-	MaxAheadMs    *int64 // how far ahead of the server's clock a time may be to move the watermark; nil: no limit
+	MaxAheadMs    *int64 // how far ahead of the server's clock a time may be to move the watermark at once; nil: 0
+	ShiftMs       int64  // that the window's time adds to a message's, which is no sign of a clock that is ahead
 }
 
 // TimeOptions returns those of the window.
@@ -14,12 +15,12 @@ func (w *Window) timeOptions() TimeOptions {
 	if w == nil {
 		return TimeOptions{}
 	}
-	return TimeOptions{w.IdleTimeoutMs, w.MaxAheadMs}
+	return TimeOptions{IdleTimeoutMs: w.IdleTimeoutMs, MaxAheadMs: w.MaxAheadMs}
 }
 
 // TimeOptions returns those of the window.
 func (r *JoinRequest) TimeOptions() TimeOptions {
-	return TimeOptions{r.Window.IdleTimeoutMs, r.Window.MaxAheadMs}
+	return TimeOptions{IdleTimeoutMs: r.Window.IdleTimeoutMs, MaxAheadMs: r.Window.MaxAheadMs}
 }
 
 func (o TimeOptions) check() error {

@@ -27,6 +27,8 @@ const (
 	VersionArchives Version = 14
 	// VersionIncrements has idempotency keys in the records of the key-value store.
 	VersionIncrements Version = 14
+	// VersionDeadlines has journals with notes, and the saved states of joins with deadlines and of guarded sessions.
+	VersionDeadlines Version = 14
 	// VersionSmallSections has idempotency keys that cover several sections.
 	VersionSmallSections Version = 14
 )

@@ -122,7 +122,7 @@ func Complete(e, defaults *record.Record, nowMs uint64, stamped bool) *record.Re
 		e.DeliverAtMs, e.IsDelay = nowMs+e.DeliverAtMs&^isDelay, stamped && e.TimeMs == timeUnset
 	}
 	if e.TimeMs == timeUnset {
-		e.TimeMs = defaults.TimeMs
+		e.TimeMs, e.Stamps = defaults.TimeMs, defaults.Stamps
 	}
 	if !e.HasKey {
 		e.HasKey, e.Key = defaults.HasKey, defaults.Key

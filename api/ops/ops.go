@@ -161,7 +161,9 @@ func (q *produce) read(op *broker.Op) (err error) {
 }
 
 func stamp(m *record.Record, to broker.Appender) {
-	ndjson.Complete(m, &record.Record{TimeMs: to.TimeMs()}, to.NowMs(), true)
+	var defaults record.Record
+	to.Stamp(&defaults)
+	ndjson.Complete(m, &defaults, to.NowMs(), true)
 }
 
 type key struct {

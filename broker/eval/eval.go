@@ -22,11 +22,13 @@ type Env struct {
 	StepBytesMax int // space in a batch for one step of a pipeline
 	Memory       budget.Budget
 	StateMemory  *StateMemory
+	Chains       *Chains
 	BufferMemory *StateMemory // for what pipelines keep from one turn to the next
 
 	Now             func() uint64 // the log's time, which is at least what any clock has shown
 	Stamp           func() uint64 // the time that a message would get now, in Unix milliseconds
 	VisibleBeforeMs func() uint64 // every message stamped before this time is visible
+	Upgraded        func() bool   // every node can read the journals of this release
 	Produced        func() uint64 // how many messages producers have brought
 
 	// KeepCompressed returns a Reader whose Read may leave those sections compressed for which keep returns true.

@@ -63,7 +63,7 @@ const (
 	pipeRowsBytes    = 1 << 20              // of rows, likewise
 	pipeStepRows     = 4 * pipeStepMessages // rows, likewise
 	pipeMessageRows  = 8 << 20              // bytes of rows that may come of one message
-	pipeTableBytes   = 2 * pipeStepBytes    // of tables' messages, as pages, that are read in the time of a step
+	pipeTableBytes   = 2 * pipeStepBytes    // of a table or a preview, as pages, that are read in the time of a step
 	pipePageEncoded  = 32                   // bytes of a page in a step, at most
 
 	pipeArenaKept    = 4 << 20              // memory for rows that a pipeline at work keeps
@@ -94,24 +94,16 @@ const (
 // Limits of time in pipelines.
 const (
 	pipeVisiblePollInterval = 2 * time.Millisecond  // between checks of whether older batches have become visible
-	pipeIdleAfter           = 2 * time.Second       // without a message, after which a partition holds no other back
-	pipeHoldMax             = 30 * time.Second      // that one message waits for partitions which are behind
 	pipeClockCheckMin       = 50 * time.Millisecond // between steps that only the clock causes
 	pipeClockCheckMsMax     = 30e3                  // between looks at the clock, which may be set
 
-	clockGraceMs        = 500  // by which windows close after the clock, in case a first message has its own time
-	stampAgeMsMax       = 10e3 // from a server's stamp to its frame; an older timestamp is the message's own
-	unknownStampsWaitMs = 60e3 // after a start, until the clock closes windows of messages that it may not have stamped
+	pipeSilenceMs  = 2000 // that a partition is waited for, after its last message and after the one that waits
+	pipeHoldMsMin  = 30e3 // that a partition which is behind is waited for, however short the idle timeout
+	pipeAskAgainMs = 250  // between asking a pipeline for its frontier, if it is not known when that will suffice
+	clockGraceMs   = 500  // by which windows close after the clock, in case a first message has its own time
+	rewindSlackMs  = 60e3 // by which times may differ that are of the same clock
+	pipeLeadMsMin  = 60e3 // by which a rebuild expects times to be ahead of their arrival, beyond what was seen
 
-	punctualSlackMs = 1000    // by which a punctual message may be ahead, if the allowed lateness covers that
-	trustFactor     = 10      // times ahead are believed after so many times the punctual messages, or their duration,
-	trustPauseMsMin = 5e3     // but not after a shorter silence than this,
-	trustRunPauseMs = 600e3   // and always after this one if they are a run,
-	trustAheadMax   = 100_000 // or after so many, because they close no window meanwhile
-
-	strayFutureMs = 3600e3      // ahead of the clock, beyond which an event time is always suspect
-	strayJumpMs   = 366 * 864e5 // beyond which a jump into the future is never believed
-	rewindSlackMs = 60e3        // by which times may differ that are of the same clock
-	strayRun      = 16          // times in a row that count as a run, or as evidence of a punctual source
-	strayRunFirst = 2           // rising suspect times that are believed, where there never was another time
+	pipeAheadTimesMax   = 32  // times ahead of the clock that a source remembers
+	pipePreviewMessages = 256 // of which a preview keeps the earliest time
 )

@@ -16,7 +16,8 @@ import (
 //
 // It first recovers the state (pipeline_recover.go). Each step then looks for new messages (pipeline_inputs.go), takes
 // them in order (pipeline_order.go) or lets time pass (pipeline_time.go), and notes what it did (pipeline_journal.go).
-// Before it takes any, it brings the tables of its lookups up to date (pipeline_tables.go).
+// Before it takes any, it brings the tables of its lookups up to date (pipeline_tables.go), and looks through the rows
+// of other pipelines (pipeline_chain.go).
 type Executor struct {
 	// MayRun is asked after each look for new messages, so none that came after a revocation is read. It may be nil.
 	MayRun func(*engine.Pipeline) bool
@@ -27,14 +28,18 @@ type Executor struct {
 	Restart
 
 	recovery  *recovery // nil: the state is complete
+	rebuild   *rebuild  // nil: none is in progress
 	startedAt int64
 	claim     memoryClaim
 	buffers   memoryClaim // see pipeline_buffers.go
 
-	steps       uint64
-	journalNext uint64
-	counts      query.Counts
-	lost        uint64 // messages, with those of all earlier steps
+	steps        uint64
+	journalNext  uint64
+	counts       query.Counts
+	lost         uint64 // messages, with those of all earlier steps
+	firstSkipped [engine.PipelineInputsMax]query.Skip
+	wholeFromMs  int64 // the event time from which on the state has all messages; noTime: from the beginning
+	writtenMs    int64 // before which a join with another interval has written the rows that come with the watermark
 	saver
 
 	inputs
@@ -77,6 +82,7 @@ type definition struct {
 	tables    []pipeTable
 	times     query.TimeOptions
 	remembers bool
+	grouped   bool // it has windows
 	headers   bool // its filter reads them
 	sql       bool
 }
@@ -108,6 +114,10 @@ func NewExecutor(env *Env, p *engine.Pipeline, from engine.PipelineProgress) *Ex
 		buffers: memoryClaim{budget: env.BufferMemory},
 		steps:   from.Steps, journalNext: from.JournalNext, lost: from.Lost,
 	}
+	r.wholeFromMs, r.writtenMs = noTime, noTime
+	for i := range r.sources {
+		r.sources[i].reachedMs, r.sources[i].promisedMs = noTime, noTime
+	}
 	r.emit, r.reader = r.takeRow, &pipeReader{executor: r}
 	return r
 }
@@ -123,12 +133,13 @@ func (r *Executor) Close() {
 
 // Result is what came of a piece of work.
 type Result struct {
-	Step    *Step        // nil: there is nothing to write
-	Letters *DeadLetters // to be written once Step has committed, and before any more work
-	More    bool         // there is more to do at once
-	RetryAt int64        // when to try again even without new messages; 0: there is no need
-	Resting bool         // new messages must wait until then too
-	Err     error        // ends the executor: *Failure, an error of mustLeave, or a temporary one
+	Step     *Step        // nil: there is nothing to write
+	Letters  *DeadLetters // to be written once Step has committed, and before any more work
+	Frontier *Frontier    // for Env.Chains; may be nil
+	More     bool         // there is more to do at once
+	RetryAt  int64        // when to try again even without new messages; 0: there is no need
+	Resting  bool         // new messages must wait until then too
+	Err      error        // ends the executor: *Failure, an error of mustLeave, or a temporary one
 }
 
 // Bytes is about the memory of what is to be written.
@@ -146,7 +157,7 @@ func (r *Result) Bytes() (n int) {
 // less than for a query, because a pipeline must keep up with them.
 func (r *Executor) Work(w *Worker, done func(Result)) {
 	env, factor := r.env, int64(pipePauseFactor)
-	if r.recovery != nil || r.saving != nil || r.loadingSince != 0 { // no rows come meanwhile
+	if r.recovery != nil || r.saving != nil || r.rebuild != nil || r.loading { // no rows come meanwhile
 		factor = 1
 	}
 	began, produced := netpoll.Now(), env.Produced()
@@ -178,12 +189,15 @@ func (r *Executor) work(w *Worker) (result Result) {
 		}
 		return Result{Letters: r.takeLetters(), More: true}
 	}
-	wasLoading := r.loadingSince != 0
+	if r.rebuild != nil {
+		return Result{Err: r.rebuildSome(), More: true}
+	}
+	wasPreparing := r.preparing()
 	step, err := r.next()
 	switch {
 	case err != nil:
 		return Result{Err: err}
-	case r.found != nil, wasLoading && step == nil, r.loadingSince != 0: // the scan may be long ago
+	case r.found != nil, r.rebuild != nil, wasPreparing && step == nil, r.preparing(): // the scan may be long ago
 		return Result{Step: step, More: true}
 	case step == nil && r.resting:
 		return Result{RetryAt: r.scanAfter, Resting: true}
@@ -191,7 +205,8 @@ func (r *Executor) work(w *Worker) (result Result) {
 		r.release()
 	}
 	r.trimClaim()
-	return Result{Step: step, Letters: r.takeLetters(), More: step != nil, RetryAt: r.retryAt}
+	frontier := r.frontier()
+	return Result{Step: step, Letters: r.takeLetters(), Frontier: frontier, More: step != nil, RetryAt: r.retryAt}
 }
 
 // retry asks for more work at that time, or earlier.
@@ -208,7 +223,7 @@ func (r *Executor) compile(revision uint32, text []byte) (d definition, _ error)
 		return d, failPipe("its definition can no longer be read: %v", err)
 	}
 	r.schemas = 1<<32 - 1
-	d = definition{revision: revision, text: text, remembers: p.Remembers()}
+	d = definition{revision: revision, text: text, remembers: p.Remembers(), grouped: p.hasWindows()}
 	if d.op, d.tables, err = p.operatorWithTables(r.schema); err != nil {
 		return d, failPipe("it no longer compiles: %v", err)
 	}
@@ -232,11 +247,21 @@ func (r *Executor) compile(revision uint32, text []byte) (d definition, _ error)
 // use makes d the definition that runs.
 func (r *Executor) use(d definition) {
 	keepTables(d.tables, r.tables)
-	r.definition = d
+	r.definition, r.goal = d, nil
 	if d.flusher != nil {
 		d.flusher.PauseWhen(r.full)
 	}
 	r.dropPages()
+	for i := range r.sources {
+		r.sources[i].forgetPreview()
+	}
+}
+
+// upgrade lets the rules of this release apply from the next save on.
+func (r *Executor) upgrade() {
+	if r.windows != nil && r.env.Upgraded() && r.windows.Upgrade() {
+		r.mustSave = true
+	}
 }
 
 // schema finds a schema among those that were registered when the step's messages were read.
@@ -280,13 +305,16 @@ func (r *Executor) follow() error {
 	if err := d.op.CanAdopt(r.op); err != nil {
 		return failPipe("its new definition cannot keep the open windows: %v", err)
 	}
+	if r.windows == nil && d.windows != nil {
+		r.wholeFromMs = pastUnread
+	}
 	d.op.Adopt(r.op)
 	r.use(d)
 	r.mustSave = true // a replay finds its definition in the save
 	return nil
 }
 
-// discard starts the current definition without open windows. It keeps the watermarks, so that no closed window gets
+// discard starts the current definition without open windows, which a rebuild then makes. It keeps the watermarks, so that no closed window gets
 // another row, unless they are ahead of the clock: that is the way out after a wrong time.
 func (r *Executor) discard(watermarkMs [engine.PipelineInputsMax]int64) error {
 	spec := r.pipe.Spec()
@@ -294,15 +322,19 @@ func (r *Executor) discard(watermarkMs [engine.PipelineInputsMax]int64) error {
 	if err != nil {
 		return err
 	}
+	if r.paced != nil && d.paced != nil && r.windows.Timing() != d.windows.Timing() {
+		ms := r.windows.RowTimes(noTime).Of[query.MetaTime]
+		r.writtenMs = max(r.writtenMs, min(ms, int64(r.env.Stamp())))
+	}
 	for i := 0; i < len(spec.Inputs) && d.windows != nil; i++ {
-		r.sources[i].ahead = 0 // or a wrong time would be believed again
-		if clockMs := int64(r.env.Stamp()); watermarkMs[i] > clockMs {
+		r.sources[i].reachedMs = noTime // or a wrong time would count again
+		if clockMs := int64(r.env.Stamp()) + d.times.ShiftMs; watermarkMs[i] > clockMs {
 			watermarkMs[i] = clockMs - d.windows.LatenessMs()
 		}
 		d.windows.StartAt(i, watermarkMs[i])
 	}
 	r.use(d)
-	r.mustSave = true
+	r.wholeFromMs, r.mustSave = pastUnread, true
 	return nil
 }
 
@@ -330,6 +362,19 @@ func (r *Executor) watermarks() [engine.PipelineInputsMax]int64 {
 	return ms
 }
 
+// watermark returns nil if there is none yet.
+func (r *Executor) watermark() *int64 {
+	of := r.watermarks()
+	ms := of[0]
+	if r.paced != nil {
+		ms = min(ms, of[1])
+	}
+	if ms == noTime {
+		return nil
+	}
+	return &ms
+}
+
 // release gives back the buffers of a pipeline that has nothing to do. Those of its operator and the messages that wait
 // for their turn cost more to make again, so they go seldom.
 func (r *Executor) release() {
@@ -355,7 +400,7 @@ type Counts struct {
 	query.Counts
 	FirstSkipped [engine.PipelineInputsMax]query.Skip
 	Unusable     [engine.PipelineInputsMax]map[string]int
-	Warnings     []string // of a SQL pipeline
+	Warnings     []string
 }
 
 // Report is what an executor knows beyond its steps.
@@ -374,14 +419,15 @@ func (r *Executor) Report() (Report, bool) {
 		return Report{}, false
 	}
 	report := Report{
-		Counts: Counts{Counts: r.counts}, Lost: r.lost, MemoryBytes: r.claim.bytes, WatermarkMs: r.watermark(),
-		WaitsFor: r.waitsFor, Tables: r.reportTables(),
+		Counts: Counts{Counts: r.counts, FirstSkipped: r.firstSkipped}, Lost: r.lost, MemoryBytes: r.claim.bytes,
+		WatermarkMs: r.watermark(), WaitsFor: r.waitsFor, Tables: r.reportTables(),
 	}
 	if c, ok := r.op.(query.Counted); ok {
-		report.Counts.FirstSkipped, report.Counts.Unusable = c.FirstSkipped(), c.Unusable()
+		report.Counts.Unusable = c.Unusable()
 	}
 	if w, ok := r.op.(query.Warner); ok {
 		report.Counts.Warnings = w.Warnings()
 	}
+	report.Counts.Warnings = append(report.Counts.Warnings, r.partWarning()...)
 	return report, true
 }

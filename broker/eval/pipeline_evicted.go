@@ -1,14 +1,6 @@
 package eval
 
-import (
-	"time"
-
-	"ayder/internal/record"
-	"ayder/netpoll"
-)
-
-// pipeStoreWaitMin is the shortest read that is taken for a wait for the tier store.
-const pipeStoreWaitMin = time.Millisecond
+import "ayder/internal/record"
 
 // Unreadable ends the executor of a pipeline that cannot read an evicted message. Its state is in the log.
 type Unreadable struct {
@@ -30,21 +22,13 @@ type pipeReader struct {
 	failed   *Unreadable // the last Read
 }
 
-// Read keeps the time that the tier store takes from counting as the inputs' silence. The executor does not look for
-// new messages meanwhile, so it would take busy partitions for idle, and close windows before their messages.
+// Read notes where an evicted message could not be read.
 func (p *pipeReader) Read(
 	s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool,
 ) (uint64, error) {
 	p.failed = nil
-	e, began := p.executor.env.Engine, netpoll.Now()
 	next, err := p.Reader.Read(s, offset, end, block, visit)
-	if offset >= e.LocalFloor(s) {
-		return next, err
-	}
-	if took := netpoll.Now() - began; took >= int64(pipeStoreWaitMin) {
-		p.executor.excuseSilence(took)
-	}
-	if err != nil && next < e.LocalFloor(s) {
+	if err != nil && max(offset, next) < p.executor.env.Engine.LocalFloor(s) {
 		p.failed = &Unreadable{Stream: s, Offset: max(offset, next), Err: ReadProblem(err)}
 	}
 	return next, err

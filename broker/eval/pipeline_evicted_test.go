@@ -8,7 +8,6 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/netpoll"
 )
 
 // slowStore stands for the tier store behind one stream.
@@ -48,17 +47,15 @@ func (f *store) evict(name string) {
 }
 
 func TestWaitingForTheStoreIsNoSilence(t *testing.T) {
-	const delay = 20 * time.Millisecond
 	f := newStore(t, 1, "l")
-	s := f.pipeline("p", countByID, "l")
+	s := f.pipeline("p", counting(`"size_ms":20,"ts_field":"ts","idle_timeout_ms":1`), "l")
 	s.run()
 	f.produceTo("l", 0, timed(0, 10)...)
 	f.evict("l")
-	s.worker.readers[0] = slowStore{Reader: &f.log, stream: f.topic("l").Partition(0).Stream(), delay: delay}
-	began := netpoll.Now()
-	s.once()
-	if source := &s.sources[0]; min(source.grewAt, source.cursors[0].grewAt) < began+int64(delay) {
-		t.Error("the input counts as silent since before the wait")
+	stream := f.topic("l").Partition(0).Stream()
+	s.worker.readers[0] = slowStore{Reader: &f.log, stream: stream, delay: 20 * time.Millisecond}
+	if s.once(); s.counts.Scanned != 10 || s.rows != nil {
+		t.Errorf("%+v, %q", s.counts, s.rows)
 	}
 }
 

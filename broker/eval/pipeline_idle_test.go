@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/engine"
+	"ayder/internal/record"
 	"ayder/test/testkit"
 )
 
@@ -91,7 +91,7 @@ func TestAnIdleJoinFreesItsBuffer(t *testing.T) {
 		f := newStore(t, 1, "l", "r")
 		now := f.stopClock()
 		if c.ownTimes {
-			f.topic("r").Partition(0).NoteStamps(engine.OwnStamps)
+			f.stamps = record.OwnStamps
 		}
 		s := f.pipeline("p", `"join":{"left":{"topic":"l"},"right":{"topic":"r"},"join":{`+c.join+`},
 			"on":{"left_key":"id","right_key":"id"},"window":{"size_ms":60000}}`, "l", "r")

@@ -19,8 +19,15 @@ type inputs struct {
 	scanAfter    int64         // the earliest time for the next scan
 	queued       bool          // the heaps have every cursor with unread messages
 
+	previewing bool               // the messages of the last scan wait for their preview
+	pipelines  []*engine.Pipeline // when the sources' writers were last found
+	goal       *Frontier          // see passedFrontier
+	startedMs  uint64             // the log's time at the first scan, before which no partition counts as silent
+
 	// As of the last scan.
+	scannedAt                int64
 	logMs                    uint64 // the log's time
+	asOfMs                   uint64 // the log's time before which all that has arrived was visible
 	visibleBeforeMs, clockMs uint64 // messages stamped between these may have older ones still to come
 }
 
@@ -29,8 +36,9 @@ type pipeSource struct {
 	pager
 	sourceOrder
 	sourceTime
+	sourceChain
 	index     int
-	written   bool          // one of its partitions has had a message
+	written   bool          // it has had a message, apart from those that were deleted before the executor began
 	large     int           // see scanPage
 	cursors   []*pipeCursor // by topic and partition
 	lastTopic uint32        // of a pattern: the newest that it has looked at
@@ -40,8 +48,11 @@ type pipeSource struct {
 type pipeCursor struct {
 	mergeCursor
 	cursorOrder
+	cursorPreview
 	partition *engine.Partition
 	source    uint8
+	piped     bool   // a pipeline writes to it
+	goal      uint64 // see passedFrontier
 	saved     uint64 // where the state was last saved
 	from      uint64 // where the last step ended
 	read      uint64 // the first offset that was not taken
@@ -77,16 +88,25 @@ func (r *Executor) scan() error {
 		r.resting = true
 		return nil
 	}
+	r.scannedAt, r.logMs = now, r.env.Now()
 	r.visibleBeforeMs = r.env.VisibleBeforeMs()
+	r.asOfMs = r.logMs - min(max(r.env.Stamp(), r.visibleBeforeMs)-r.visibleBeforeMs, r.logMs)
+	r.startedMs = cmp.Or(r.startedMs, r.logMs)
 	if r.topicChanges != r.env.Engine.TopicChanges() {
 		if err := r.followTopics(); err != nil {
 			return err
 		}
+	} else if all := r.env.Engine.Pipelines(); len(all) != len(r.pipelines) || (len(all) > 0 && &all[0] != &r.pipelines[0]) {
+		r.followWriters()
 	}
-	for i := range r.sources {
-		for _, c := range r.sources[i].cursors {
-			r.scanPartition(c, now)
+	for i := range r.pipe.Spec().Inputs {
+		s := &r.sources[i]
+		s.asOfMs = r.asOfMs
+		r.scanWriters(s)
+		for _, c := range s.cursors {
+			r.scanPartition(c)
 		}
+		r.notePromise(s)
 	}
 	r.clockMs, r.logMs = r.env.Stamp(), r.env.Now()
 	r.queued = false
@@ -96,14 +116,13 @@ func (r *Executor) scan() error {
 	return nil
 }
 
-func (r *Executor) scanPartition(c *pipeCursor, now int64) {
+func (r *Executor) scanPartition(c *pipeCursor) {
+	s := &r.sources[c.source]
 	if next := c.partition.Next(); next > c.end {
 		c.end = next
-		r.noteGrowth(c, now)
+		s.grewAt, s.idle = r.scannedAt, false
 	}
-	s := &r.sources[c.source]
-	s.stamps |= c.partition.Stamps()
-	s.written = s.written || c.end > 0
+	s.written = s.written || c.end > c.partition.Floor() || c.end > c.from
 	if c.saved < c.read && c.saved < c.partition.FirstLocal() {
 		r.saveSoon()
 	}
@@ -129,6 +148,7 @@ func (r *Executor) followTopics() error {
 			s.cursors = append(s.cursors, r.newCursor(s, t, 0, stream.Partition))
 		}
 	}
+	r.followWriters()
 	return nil
 }
 
@@ -204,7 +224,9 @@ func savedAt(g *engine.PipelineProgress, source uint8, topic, partition uint32, 
 	return g.Positions[i].Saved
 }
 
-func (r *Executor) wantsHeaders() bool { return r.headers || r.pipe.Spec().DeadLetters.Topic != 0 }
+func (r *Executor) wantsHeaders() bool {
+	return r.headers || r.windows == nil || r.pipe.Spec().DeadLetters.Topic != 0
+}
 
 // readTo notes that c's messages before an offset were taken, or are gone.
 func (r *Executor) readTo(c *pipeCursor, offset uint64) {

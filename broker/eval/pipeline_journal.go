@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"math"
 
-	"ayder/engine"
 	"ayder/internal/codec"
 )
 
@@ -14,6 +13,8 @@ const (
 	recordSave  = 2 // the definition, and the first piece of the state
 	recordPiece = 3 // a further piece
 	recordFound = 4 // a piece of the rows that the next step has found in tables
+
+	recordNoted = 0x10 // added to recordStep and recordSave if they have notes: see appendNotes
 )
 
 // The flags of a recordStep.
@@ -102,8 +103,8 @@ func (r *Executor) stepRecord() []byte {
 	r.entry.endRun()
 	b := append(make([]byte, 0, pipeSaveHeadBytes+len(r.entry.actions)), recordStep, flags)
 	b = binary.AppendUvarint(b, uint64(r.schemas))
-	b = binary.AppendUvarint(b, uint64(len(r.rows)))
-	b = r.appendTimes(b)
+	b = binary.AppendUvarint(b, uint64(r.emitted))
+	b = r.appendNotes(b, false)
 	if r.found != nil {
 		b = r.appendFound(b)
 	}
@@ -111,17 +112,17 @@ func (r *Executor) stepRecord() []byte {
 }
 
 // readStepHead reads a recordStep up to the rows that it has found.
-func (r *Executor) readStepHead(d *codec.Reader) (flags byte, rows uint64) {
+func (r *Executor) readStepHead(d *codec.Reader, kind byte) (flags byte, rows uint64) {
 	flags = d.Uint8()
 	r.schemas = uint32(d.Uvarint())
 	rows = d.Uvarint()
-	r.readTimes(d)
+	r.readNotes(d, kind)
 	return flags, rows
 }
 
 // replayStep does again what a recordStep says, after its first byte.
-func (r *Executor) replayStep(d *codec.Reader, last bool) error {
-	flags, rows := r.readStepHead(d)
+func (r *Executor) replayStep(d *codec.Reader, kind byte, last bool) error {
+	flags, rows := r.readStepHead(d, kind)
 	r.replayFound(d, flags)
 	r.recovery.rowsLeft = math.MaxInt64
 	if flags&stepPending != 0 {
@@ -164,34 +165,4 @@ func (r *Executor) replayAction(d *codec.Reader) error {
 		d.Fail()
 	}
 	return nil
-}
-
-// appendTimes encodes what is known of the sources' clocks.
-func (r *Executor) appendTimes(b []byte) []byte {
-	for i := range r.pipe.Spec().Inputs {
-		t := &r.sources[i].sourceTime
-		b = binary.AppendUvarint(append(b, byte(t.stamps)), t.punctual)
-		if t.punctual > 0 {
-			b = binary.AppendVarint(binary.AppendVarint(b, t.punctualMs), t.punctualMs-t.punctualSinceMs)
-		}
-		b = binary.AppendUvarint(b, t.ahead)
-		if t.ahead > 0 {
-			b = binary.AppendVarint(binary.AppendVarint(b, t.firstAheadMs), t.highestAheadMs)
-		}
-	}
-	return b
-}
-
-func (r *Executor) readTimes(d *codec.Reader) {
-	for i := range r.pipe.Spec().Inputs {
-		t := sourceTime{stamps: engine.Stamps(d.Uint8()), punctual: d.Uvarint()}
-		if t.punctual > 0 {
-			t.punctualMs = d.Varint()
-			t.punctualSinceMs = t.punctualMs - d.Varint()
-		}
-		if t.ahead = d.Uvarint(); t.ahead > 0 {
-			t.firstAheadMs, t.highestAheadMs = d.Varint(), d.Varint()
-		}
-		r.sources[i].sourceTime = t
-	}
 }

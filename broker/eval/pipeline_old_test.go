@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"ayder/engine"
 	"ayder/internal/record"
@@ -186,8 +187,8 @@ func (o *oldRunner) goOn(topics []string) {
 			for o.recovery != nil {
 				testkit.Must(o.f.t, o.once().Err)
 			}
-			o.neverIdle()
-			o.sources[source].cursors[1].late = true // so that it holds nothing back
+			o.drain()
+			o.age(time.Minute) // so that the other partition holds nothing back
 			o.drain()
 		}
 	}

@@ -3,79 +3,69 @@ package eval
 import (
 	"math"
 	"slices"
+	"time"
 
 	"ayder/engine"
+	"ayder/internal/record"
 	"ayder/netpoll"
 )
 
-// sourceOrder decides the order in which the messages of one input are taken.
+// sourceOrder decides the order in which the messages of one input are taken. Decision 0056 has the rules.
 //
 // The query's watermark follows the latest time it has seen, so the read order is what keeps messages from being late:
 //
 //   - Partitions are merged by event time.
-//   - A message waits while older ones may still arrive: in a batch that is not visible yet, or in a partition that is
-//     behind and not idle. In effect the watermark is the minimum over the partitions. Waiting messages stay in the
-//     log.
-//   - A stray, a message whose time is probably wrong, does not move the watermark. An outlier among its neighbours is
-//     taken at once. One that is only ahead of the clock (see sourceTime) is taken in the order of its arrival.
+//   - A message waits in the log while older ones may still arrive: in a batch that is not visible yet, or in a
+//     partition that is behind and not silent.
+//   - A stray does not move the watermark: its time is ahead of the clock, or far ahead of the messages after it.
+//
+// The rows of other pipelines have their own order (pipeline_chain.go).
 type sourceOrder struct {
-	heap   mergeHeap[*pipeCursor]
-	held   bool  // its next message waits, so it is done for this step
-	freeMs int64 // event time up to which no partition holds messages back, at least
-	grewAt int64 // when a partition last grew
-	wokeAt int64 // when one did after all had been idle
+	heap mergeHeap[*pipeCursor]
+	held bool // its next message waits, so it is done for this step
 
-	idle       bool  // it has passed its idle timeout
-	idleFromMs int64 // the event time that it had reached by then
+	// Event time up to which no partition holds messages back, at least: for old ones, and for those that are so young
+	// that silent partitions do too.
+	freeMs, freeYoungMs int64
 
-	future   int   // rising times ahead of the clock, since the last time that was not
-	futureMs int64 // the last time ahead of the clock; not the highest, or nothing would rise after a wrong one
-	earlyMs  int64 // the last watermark that a message from the future has set, and not the server's clock
+	heldSince, heldMs int64 // since when the source has been kept from which event time; 0: it has not
 }
 
 // cursorOrder is a partition's part in that.
 type cursorOrder struct {
-	latestMs  int64 // event time that the partition has reached
-	grewAt    int64 // when it last grew
-	late      bool  // its last message was behind the watermark: waiting for more of them helps nobody
-	stray     bool  // the message at hand is a stray
-	outlier   bool  // and would be one even if times ahead of the clock were believed
-	strays    int   // taken since the last message that was believed and not late
-	heldSince int64 // since when that waits for other partitions; 0: it does not
-}
-
-// noteGrowth notes that c's partition has grown.
-func (r *Executor) noteGrowth(c *pipeCursor, now int64) {
-	s := &r.sources[c.source]
-	if s.grewAt == 0 || now-s.grewAt > int64(pipeIdleAfter) {
-		s.wokeAt = now // an import may be starting: every partition gets time to show up
-	}
-	c.grewAt, s.grewAt = now, now
-	s.idle = false
+	latestMs int64  // event time that the partition has reached
+	heardMs  uint64 // the log's time of its last message that was neither late nor a stray
+	stray    bool   // the message at hand is a stray
+	ahead    bool   // because its time is ahead of its arrival
+	strays   int    // taken since heardMs
 }
 
 // place finds where c's message belongs. False: it has none.
 func (r *Executor) place(c *pipeCursor) (there bool, err error) {
 	s := &r.sources[c.source]
 	times, err := s.nextTimes(&c.mergeCursor)
-	switch {
-	case len(times) == 0:
+	if len(times) == 0 {
 		r.readTo(c, c.next)
 		return false, err
-	case r.recovery != nil || r.windows == nil:
+	}
+	if r.recovery != nil || r.windows == nil {
 		c.placeMs, c.stray = int64(c.head().timeMs), false
-	case (r.inFuture(times[0]) && !r.trustsFutureTime(s, times[0])) || r.isTooFarAhead(r.aheadMs(s, c)) ||
-		(!r.unordered(c) && r.makesNextLate(times[0], times[1:])):
+		return true, nil
+	}
+	c.ahead, c.stray = r.leadMs(s, c) > r.allowedLeadMs(), true
+	switch {
+	case s.previewed:
+		c.placeMs = c.lowestUnread()
+	case c.ahead: // the partition stays where it is, unless it has only such times, and they are coming true
+		c.placeMs = c.latestMs
+		if arrivalMs := r.arrivalMs(c); c.head().frameMs >= c.heardMs+pipeSilenceMs {
+			s.comeTrue(arrivalMs)
+			c.placeMs = max(c.latestMs, min(s.reachedMs, arrivalMs-pipeSilenceMs, slices.Min(times)))
+		}
+	case !r.unordered(c) && r.makesNextLate(times[0], times[1:]):
 		c.placeMs = noTime
-		c.stray, c.outlier = true, true
-	case r.distrusts(s, c):
-		// It follows the punctual messages that arrived before it, which do not contradict it, but delays none in its
-		// own partition.
-		c.placeMs = min(r.arrivalMs(c)+r.aheadSlackMs()+1, slices.Min(times))
-		c.stray, c.outlier = true, false
 	default:
-		c.placeMs = times[0]
-		c.stray, c.outlier = false, false
+		c.placeMs, c.stray = times[0], false
 	}
 	return true, nil
 }
@@ -86,48 +76,26 @@ func (r *Executor) rank(c *pipeCursor) mergeRank {
 	if c.topic == 0 || r.windows == nil || r.paced != nil || c.placeMs == noTime {
 		return c.rank()
 	}
-	ms := r.windows.Reach(c.placeMs)
-	if c.stray { // after the punctual ones, as in place
-		ms++
-	}
-	return c.rankAt(ms)
+	return c.rankAt(r.windows.Reach(c.placeMs))
 }
 
-func (r *Executor) inFuture(ms int64) bool { return ms > int64(r.clockMs)+strayFutureMs }
-
-// trustsFutureTime reports whether future times are normal for this source, as with timetables and simulations.
-func (r *Executor) trustsFutureTime(s *pipeSource, ms int64) bool {
-	latest, ok := r.windows.Latest(s.index)
-	switch {
-	case !ok:
-		return s.future >= strayRunFirst
-	case r.inFuture(latest):
-		return ms-latest <= max(strayJumpMs, latest-int64(r.clockMs))
-	}
-	return s.future >= strayRun && ms-int64(r.clockMs) <= strayJumpMs
-}
-
-// rewind takes the watermark back to c's message if a clock that was ahead has moved it, or all messages would be late
-// from then on. The log's time has then been as far, and the message is of the time at which it was written.
+// rewind takes the watermark back to c's message if the server's clock was ahead and has moved it, or all messages
+// would be late from then on. The log's time has then been as far, and the message is of the time at which it was written.
 func (r *Executor) rewind(c *pipeCursor) {
 	presentMs, logMs := int64(r.clockMs)+rewindSlackMs, int64(r.logMs)
-	if logMs <= presentMs || r.windows == nil || c.placeMs == noTime {
+	if logMs <= presentMs || r.windows == nil || c.times[c.i] == noTime {
 		return
 	}
-	s := &r.sources[c.source]
-	ms := c.placeMs
-	writtenMs := int64(c.head().timeMs)
+	s, ms, writtenMs := &r.sources[c.source], c.times[c.i], int64(c.head().timeMs)
 	latest, ok := r.windows.Latest(s.index)
-	if ms > presentMs && ms > latest && ms-presentMs < logMs-ms { // nearer to the wall's time than to the log's
-		s.earlyMs = ms
-	}
-	if !ok || latest <= presentMs || latest > logMs+rewindSlackMs || latest == s.earlyMs ||
+	if !ok || latest <= presentMs+r.allowedLeadMs() || latest > logMs+rewindSlackMs ||
 		ms > presentMs || max(ms-writtenMs, writtenMs-ms) > rewindSlackMs {
 		return
 	}
 	r.windows.Rewind(s.index, ms)
 	r.entry.time(actionRewind, s.index, ms)
-	s.freeMs = math.MinInt64
+	s.forgetFree()
+	s.reachedMs, r.writtenMs = noTime, min(r.writtenMs, ms)
 	for _, c := range s.cursors {
 		c.latestMs = min(c.latestMs, ms)
 	}
@@ -136,18 +104,23 @@ func (r *Executor) rewind(c *pipeCursor) {
 // unordered reports whether strays are the rule in c's partition, as in a history stored newest first. They close no
 // window, so the state would grow without end.
 func (r *Executor) unordered(c *pipeCursor) bool {
-	return c.strays >= strayRun && r.op.StateBytes() >= pipeStateForStrays
+	return c.strays >= mergeAheadMessages && r.op.StateBytes() >= pipeStateForStrays
 }
 
 // makesNextLate reports whether a message would make most of the next ones in its partition late.
 func (r *Executor) makesNextLate(ms int64, next []int64) bool {
 	late := 0
 	for _, n := range next {
-		if n < ms && n != noTime && r.windows.Reach(n) < ms {
+		if n != noTime && r.isBehind(n, ms) {
 			late++
 		}
 	}
 	return late >= mergeAheadMessages/2
+}
+
+// isBehind reports whether a message of ms may be late once a source has reached latestMs.
+func (r *Executor) isBehind(ms, latestMs int64) bool {
+	return ms < latestMs && r.windows.Reach(ms) < latestMs
 }
 
 // pick returns the cursor whose message is next, or nil if none can be taken now. In a join, the side that is behind is
@@ -162,7 +135,7 @@ func (r *Executor) pick() *pipeCursor {
 			return c
 		}
 	}
-	if c := r.first(behind); c != nil || !both {
+	if c := r.first(behind); c != nil || (!both && r.rebuild == nil) {
 		return c
 	}
 	return r.first(1 - behind)
@@ -172,7 +145,7 @@ func (r *Executor) pick() *pipeCursor {
 func (r *Executor) fellBack(side int) bool {
 	h := r.sources[side].heap
 	other, ok := r.windows.Latest(1 - side)
-	return ok && len(h) > 0 && h[0].rank.ms <= r.windows.Reach(other)
+	return ok && len(h) > 0 && h[0].rank.ms <= other+r.paced.SpanMs()
 }
 
 // first is the cursor with a source's earliest message. If that has to wait, the source is done for this step.
@@ -182,79 +155,100 @@ func (r *Executor) first(source int) *pipeCursor {
 		return nil
 	}
 	c := s.heap[0].of
-	if r.windows != nil && !c.stray && r.distrusts(s, c) { // punctual messages may have been taken since it was placed
-		c.stray = true
+	if s.previewed {
+		s.held = r.awaitsWriters(s, c)
+	} else {
+		s.held = r.windows != nil && len(s.cursors) > 1 && r.awaitsPartitions(s, c)
 	}
-	if r.windows == nil || len(s.cursors) == 1 {
-		return c
+	if s.held {
+		return nil
 	}
-	until := r.holdUntil(s, c)
-	if until == 0 {
-		return c
-	}
-	s.held = true
-	r.retry(until)
-	r.waitsFor = timeWait{kind: waitPartitions, input: r.inputName(s)}
-	return nil
+	return c
 }
 
-// holdUntil is when to look at c's message again; 0: it can be taken now.
-func (r *Executor) holdUntil(s *pipeSource, c *pipeCursor) (until int64) {
-	ms := c.head().timeMs
-	recent := ms <= r.clockMs && r.clockMs-ms < uint64(pipeIdleAfter.Milliseconds())
-	switch {
-	case ms > r.visibleBeforeMs && ms <= r.clockMs:
-		return netpoll.Now() + int64(pipeVisiblePollInterval)
-	case c.placeMs <= s.freeMs, s.clock == nil && recent: // the server's own stamps are in order once they are visible
-		return 0
+// awaitsPartitions reports whether c's message has to wait, and if so arranges to look again.
+func (r *Executor) awaitsPartitions(s *pipeSource, c *pipeCursor) bool {
+	m := c.head()
+	if m.timeMs > r.visibleBeforeMs && m.timeMs <= r.clockMs {
+		r.retry(netpoll.Now() + int64(pipeVisiblePollInterval))
+		return true
 	}
-	at := netpoll.Now()
-	if s.freeMs, until = r.slowest(s, at); c.placeMs <= s.freeMs {
-		return 0
+	if s.clock == nil && m.stamps == record.ServerStamps && s.stamps != record.OwnStamps {
+		return false // the server's stamps are in order once they are visible
 	}
-	if c.heldSince == 0 {
-		c.heldSince = at
+	sinceMs, freeMs := max(m.frameMs, r.startedMs), &s.freeMs
+	if sinceMs+pipeSilenceMs > s.asOfMs {
+		freeMs = &s.freeYoungMs
 	}
-	if at-c.heldSince >= int64(pipeHoldMax) {
-		return 0
+	if c.placeMs <= *freeMs {
+		return false
 	}
-	return until
+	var slowest *pipeCursor
+	if *freeMs, slowest = r.slowest(s, sinceMs); c.placeMs <= max(*freeMs, r.waitedOut(s, c.placeMs)) {
+		return false
+	}
+	r.retryIn(int64(max(slowest.heardMs, sinceMs) + pipeSilenceMs - s.asOfMs))
+	r.waitsFor = timeWait{kind: waitPartition, input: slowest.name, ms: int64(slowest.stream.Partition), sql: r.sql}
+	return true
 }
 
-// slowest finds the partition that is furthest behind among those that were read to their end and are not idle. It
-// returns how far the others may go, and when it will be idle.
-func (r *Executor) slowest(s *pipeSource, at int64) (freeMs, idleAt int64) {
+// retryIn is retry for something that only the clock causes.
+func (r *Executor) retryIn(ms int64) {
+	wait := time.Duration(min(ms, pipeClockCheckMsMax)) * time.Millisecond
+	r.retry(netpoll.Now() + int64(max(wait, pipeClockCheckMin)))
+}
+
+// waitedOut notes that messages which are behind keep a source from reaching ms. Only an idle timeout ends that wait:
+// it then returns the time that the source may reach without them, and otherwise noTime.
+func (r *Executor) waitedOut(s *pipeSource, ms int64) int64 {
+	if s.heldSince == 0 || r.latest()[s.index] >= s.heldMs {
+		s.heldSince, s.heldMs = r.scannedAt, ms
+	}
+	if timeoutMs := r.times.IdleTimeoutMs; timeoutMs != nil && r.rebuild == nil &&
+		(r.scannedAt-s.heldSince)/1e6 >= max(*timeoutMs, pipeHoldMsMin) {
+		return s.heldMs
+	}
+	return noTime
+}
+
+// slowest finds the partition that is furthest behind among those that were read to their end, and how far it lets the
+// others go. One that has been silent, also after the log's time sinceMs, does not count. There may be none.
+func (r *Executor) slowest(s *pipeSource, sinceMs uint64) (freeMs int64, slowest *pipeCursor) {
 	latest := r.latest()[s.index]
 	freeMs = math.MaxInt64
 	for _, c := range s.cursors {
-		if reach, idle := r.holdsAt(s, c, latest, at); reach < freeMs {
-			freeMs, idleAt = reach, idle
+		if c.read < c.end || max(c.heardMs, sinceMs)+pipeSilenceMs <= s.asOfMs {
+			continue
+		}
+		if ms := r.lets(c, latest); ms < freeMs {
+			freeMs, slowest = ms, c
 		}
 	}
-	return freeMs, idleAt
+	return freeMs, slowest
 }
 
-// holdsAt returns how far c lets the other partitions go, and until when.
-func (r *Executor) holdsAt(s *pipeSource, c *pipeCursor, latest, at int64) (freeMs, idleAt int64) {
-	idleAt = max(c.grewAt, s.wokeAt) + int64(pipeIdleAfter)
-	if c.read < c.end || c.late || idleAt <= at {
-		return math.MaxInt64, 0
-	}
-	if c.latestMs == noTime || r.windows.Reach(c.latestMs) < latest { // the watermark went on while it was idle
+// lets returns how far the other partitions may go without harm to c's next message.
+func (r *Executor) lets(c *pipeCursor, latest int64) int64 {
+	if c.latestMs == noTime || r.isBehind(c.latestMs, latest) { // the watermark went on while it was silent
 		c.latestMs = latest
 	}
 	if c.latestMs == noTime {
-		return noTime, idleAt
+		return noTime
 	}
-	return r.windows.Reach(c.latestMs), idleAt
+	return r.windows.Reach(c.latestMs)
 }
+
+func (s *sourceOrder) forgetFree() { s.freeMs, s.freeYoungMs = noTime, noTime }
 
 // noteDrained notes that c has no more messages, so that it may hold the others back now.
 func (r *Executor) noteDrained(c *pipeCursor) {
 	s := &r.sources[c.source]
-	if r.windows != nil && s.freeMs != math.MinInt64 {
-		freeMs, _ := r.holdsAt(s, c, r.latest()[s.index], c.grewAt)
-		s.freeMs = min(s.freeMs, freeMs)
+	if r.windows != nil {
+		ms := r.lets(c, r.latest()[s.index])
+		s.freeYoungMs = min(s.freeYoungMs, ms)
+		if c.heardMs+pipeSilenceMs > s.asOfMs {
+			s.freeMs = min(s.freeMs, ms)
+		}
 	}
 	if len(s.cursors) > engine.PipelinePagesMax { // or each of them would keep a page
 		c.mergeCursor = mergeCursor{extent: c.extent}
@@ -263,28 +257,24 @@ func (r *Executor) noteDrained(c *pipeCursor) {
 
 // noteTaken notes that the query was given c's message.
 func (r *Executor) noteTaken(c *pipeCursor) {
-	if r.windows == nil {
+	s, ms := &r.sources[c.source], c.times[c.i]
+	s.noteStamps(c.head().stamps)
+	if r.windows == nil || r.rebuild != nil || ms == noTime {
 		return
 	}
-	s, ms := &r.sources[c.source], c.times[c.i]
-	r.noteTime(s, c)
-	c.heldSince = 0
+	s.leadMs = max(s.leadMs, r.leadMs(s, c))
 	switch {
-	case ms == noTime:
-	case !r.inFuture(ms):
-		s.future, s.futureMs = 0, 0
-	case ms > s.futureMs:
-		s.future, s.futureMs = s.future+1, ms
-	default:
-		s.futureMs = ms
-	}
-	if c.late = c.stray || ms == noTime; !c.late {
-		latest, _ := r.windows.Latest(s.index)
-		c.latestMs, c.late = max(c.latestMs, ms), ms < latest && r.windows.Reach(ms) < latest
-	}
-	if c.stray {
+	case c.ahead:
+		s.noteAhead(ms, r.arrivalMs(c))
+	case s.promisedMs != noTime: // the writers move the time
+	case s.previewed:
+		s.reachedMs = max(s.reachedMs, ms)
+	case c.stray:
 		c.strays++
-	} else if !c.late {
-		c.strays = 0
+	default:
+		c.latestMs = max(c.latestMs, ms)
+		if latest, _ := r.windows.Latest(s.index); !r.isBehind(ms, latest) {
+			c.heardMs, c.strays = c.head().frameMs, 0
+		}
 	}
 }

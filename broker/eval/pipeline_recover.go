@@ -19,6 +19,8 @@ type recovery struct {
 	begun    bool
 	oldSteps int // of Journal, that were replayed
 
+	text []byte // of the definition that has made the state, if skimJournal has found it
+
 	journal extent
 	page    scanPage
 	i       int  // in page: the next record
@@ -116,6 +118,7 @@ func (r *Executor) beginRecovery() error {
 	case v.HasSave && r.needsNoJournal():
 		d, err := r.compile(spec.Revision, spec.Text)
 		r.use(d)
+		r.skimJournal()
 		v.journal.next, v.loading = v.journal.end, false
 		return err
 	case v.HasSave:
@@ -126,6 +129,9 @@ func (r *Executor) beginRecovery() error {
 		return err
 	}
 	r.use(d)
+	if v.Steps == 0 && r.windows != nil && d.grouped && r.startsAtLatest(0) {
+		r.wholeFromMs = pastUnread
+	}
 	if len(v.State) > 0 {
 		if err := r.op.Restore(v.State); err != nil {
 			return failPipe("its state cannot be restored: %v; %s", err, adviceToDiscard)
@@ -135,9 +141,9 @@ func (r *Executor) beginRecovery() error {
 	return nil
 }
 
-// skimJournal is for a state that is discarded. It keeps what is known of the sources' clocks, or the next wrong time
-// would be believed, and reports whether the last step has dead letters, which only a replay can make again.
-func (r *Executor) skimJournal() (letters bool) {
+// skimJournal is for a state that is not loaded. It takes the journal's notes, and reports whether the last step has
+// dead letters or pending rows, which only a replay can make again.
+func (r *Executor) skimJournal() (unfinished bool) {
 	v := r.recovery
 	if v.JournalFirst == v.JournalNext {
 		return false
@@ -151,15 +157,15 @@ func (r *Executor) skimJournal() (letters bool) {
 		}
 		page.get(0, &m)
 		d := codec.NewReader(m.Value)
-		switch d.Uint8() {
+		switch kind := d.Uint8(); kind &^ recordNoted {
 		case recordSave:
-			r.readSaveHead(&d)
+			_, v.text = r.readSaveHead(&d, kind)
 		case recordStep:
-			flags, _ := r.readStepHead(&d)
-			letters = offset == v.JournalNext-1 && flags&stepLetters != 0
+			flags, _ := r.readStepHead(&d, kind)
+			unfinished = offset == v.JournalNext-1 && flags&(stepLetters|stepPending) != 0
 		}
 	}
-	return letters
+	return unfinished
 }
 
 func firstText(spec *engine.PipelineSpec) []byte {
@@ -174,9 +180,24 @@ func (r *Executor) recoverNothing() error {
 	watermarkMs := r.watermarks()
 	if r.recovery.Journaled {
 		watermarkMs = r.recovery.Summary.WatermarkMs
+		r.standInFor(r.recovery.text, watermarkMs)
 	}
 	r.recovery, r.lostInReplay = nil, 0
 	return r.discard(watermarkMs)
+}
+
+// standInFor takes the definition that is discarded, without its state, to learn which rows it has written.
+func (r *Executor) standInFor(text []byte, watermarkMs [engine.PipelineInputsMax]int64) {
+	if text == nil {
+		text = firstText(r.pipe.Spec())
+	}
+	if d, err := r.compile(0, text); err == nil && d.paced != nil {
+		d.windows.Upgrade()
+		for i, ms := range watermarkMs {
+			d.windows.StartAt(i, ms)
+		}
+		r.use(d)
+	}
 }
 
 func (r *Executor) endRecovery() error {
@@ -184,9 +205,11 @@ func (r *Executor) endRecovery() error {
 	if c, ok := r.op.(query.Counted); ok && !v.Journaled {
 		r.counts = c.Counts()
 	}
-	if !v.Journaled && v.Steps > 0 && r.windows != nil {
-		if err := r.noteOldStamps(); err != nil {
-			return err
+	for i := range r.pipe.Spec().Inputs {
+		if r.paced != nil && r.sources[i].stamps == 0 && r.latest()[i] == noTime {
+			if err := r.peekStamps(&r.sources[i]); errors.Is(err, problem.TierUnavailable) {
+				return err
+			}
 		}
 	}
 	// Without the lost messages, windows may still be open whose rows were written.
@@ -232,13 +255,14 @@ func (r *Executor) replayRecords() error {
 
 func (r *Executor) replayRecord(value []byte, offset uint64) error {
 	v, d := r.recovery, codec.NewReader(value)
-	switch kind := d.Uint8(); {
+	first := d.Uint8()
+	switch kind := first &^ recordNoted; {
 	case v.loading && kind == recordSave && offset == v.JournalFirst:
-		return r.loadHead(&d)
+		return r.loadHead(&d, first)
 	case v.loading && kind == recordPiece && r.op != nil:
 		return r.load(d.Rest())
 	case !v.loading && kind == recordStep:
-		return r.replayStep(&d, offset == v.JournalNext-1)
+		return r.replayStep(&d, first, offset == v.JournalNext-1)
 	case !v.loading && kind == recordFound:
 		v.found = append(v.found, d.Rest()...)
 		return nil
@@ -249,17 +273,17 @@ func (r *Executor) replayRecord(value []byte, offset uint64) error {
 }
 
 // readSaveHead reads a recordSave up to its piece.
-func (r *Executor) readSaveHead(d *codec.Reader) (revision uint32, text []byte) {
+func (r *Executor) readSaveHead(d *codec.Reader, kind byte) (revision uint32, text []byte) {
 	revision, text = uint32(d.Uvarint()), firstText(r.pipe.Spec())
 	if revision > 0 {
 		text = bytes.Clone(d.Prefixed())
 	}
-	r.readTimes(d)
+	r.readNotes(d, kind)
 	return revision, text
 }
 
-func (r *Executor) loadHead(d *codec.Reader) error {
-	revision, text := r.readSaveHead(d)
+func (r *Executor) loadHead(d *codec.Reader, kind byte) error {
+	revision, text := r.readSaveHead(d, kind)
 	if d.Failed() {
 		return errJournalDamaged
 	}

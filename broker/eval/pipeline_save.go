@@ -69,7 +69,7 @@ func (r *Executor) newSave() *save {
 	if r.revision > 0 {
 		head = append(binary.AppendUvarint(head, uint64(len(r.text))), r.text...)
 	}
-	return &save{first: r.journalNext, head: r.appendTimes(head), next: r.op.Save()}
+	return &save{first: r.journalNext, head: r.appendNotes(head, true), next: r.op.Save()}
 }
 
 // pieceBytes is how much of the state a step holds. Its commit delays the writes behind it.

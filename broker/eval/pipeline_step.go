@@ -1,15 +1,14 @@
 package eval
 
 import (
-	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
 
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/query"
 )
 
 // Step is a step that is ready to be written.
@@ -23,8 +22,13 @@ type Step struct {
 type draft struct {
 	arena        []byte // of the rows
 	rows         []pipeRow
-	rowBytesLeft int // bytes of rows that one message may still make
-	rowsMax      int // bytes of rows and dead letters at which the step is full
+	emitted      int         // rows, with those that were dropped
+	withheld     uint64      // rows that may have been parts
+	needsKeys    bool        // the output is compacted
+	unwritable   error       // why a row of the message at hand was dropped
+	pushing      *pipeCursor // of the message at hand; nil: time makes the rows
+	rowBytesLeft int         // bytes of rows that one message may still make
+	rowsMax      int         // bytes of rows and dead letters at which the step is full
 
 	letters      []record.Record
 	lettersBytes int
@@ -34,15 +38,6 @@ type draft struct {
 	entry             journalEntry
 }
 
-// pipeRow is a row in the arena: its key, then its value.
-type pipeRow struct {
-	key, value, end int
-	timeMs          uint64
-	hasKey          bool
-}
-
-const pipeRowBytes = 40
-
 // begin starts a step.
 func (r *Executor) begin() {
 	if cap(r.arena) > pipeArenaKept {
@@ -50,10 +45,11 @@ func (r *Executor) begin() {
 	}
 	r.draft = draft{
 		arena: r.arena[:0], rows: r.rows[:0], rowsMax: min(pipeRowsBytes, r.frameBytes()/8),
-		entry: journalEntry{actions: r.entry.actions[:0]},
+		entry: journalEntry{actions: r.entry.actions[:0]}, needsKeys: r.env.Engine.Compacted(r.pipe.Spec().Into),
 	}
 	for i := range r.sources {
-		r.sources[i].held, r.sources[i].freeMs = false, math.MinInt64
+		r.sources[i].held = false
+		r.sources[i].forgetFree()
 	}
 }
 
@@ -67,7 +63,7 @@ func (r *Executor) next() (*Step, error) {
 	if r.saving != nil || r.pending() || r.found != nil {
 		return r.finish()
 	}
-	if r.loadingSince == 0 {
+	if !r.preparing() {
 		if err := r.scan(); err != nil {
 			return nil, err
 		}
@@ -75,6 +71,7 @@ func (r *Executor) next() (*Step, error) {
 	if err := r.follow(); err != nil {
 		return nil, err
 	}
+	r.upgrade()
 	if why := r.mustLeave(); why != nil && r.unsavedSteps == 0 && !r.mustSave {
 		return nil, why
 	} else if why != nil { // its input may be deleted before it comes back
@@ -84,7 +81,10 @@ func (r *Executor) next() (*Step, error) {
 		r.saving = r.newSave()
 		return r.finish()
 	}
-	if ready, err := r.loadTables(); !ready {
+	if r.rebuildIsDue() {
+		return nil, r.beginRebuild()
+	}
+	if ready, err := r.prepare(); !ready {
 		return nil, err
 	}
 	if err := r.readWithTables(); err != nil {
@@ -92,6 +92,16 @@ func (r *Executor) next() (*Step, error) {
 	}
 	return r.finish()
 }
+
+// prepare does a part of what comes between a scan and reading its messages, and reports whether that is all.
+func (r *Executor) prepare() (ready bool, err error) {
+	if ready, err = r.preview(); !ready {
+		return false, err
+	}
+	return r.loadTables()
+}
+
+func (r *Executor) preparing() bool { return r.previewing || r.loading }
 
 // mustLeave returns why the pipeline cannot stay in memory, or nil.
 func (r *Executor) mustLeave() error {
@@ -133,7 +143,7 @@ func (r *Executor) read() error {
 // canTakeMore reports whether the step may go on.
 func (r *Executor) canTakeMore() bool {
 	return r.entry.count < pipeStepMessages && r.takenBytes < pipeStepBytes && len(r.rows) < pipeStepRows &&
-		r.takenWork < pipeStepWork && !r.full() && r.fits() &&
+		r.takenWork < pipeStepWork && !r.full() && r.fits() && (r.rebuild != nil || !r.rebuildIsDue()) &&
 		(r.tables == nil || r.foundBytes() < r.pieceBytes()/2)
 }
 
@@ -151,6 +161,11 @@ func (r *Executor) pending() bool { return r.flusher != nil && r.flusher.Pending
 // take feeds the query the message of c, which is at the top of its heap, and advances.
 func (r *Executor) take(c *pipeCursor) error {
 	s, offset := &r.sources[c.source], c.head().offset
+	if c.stray {
+		if moved, err := r.catchUp(c); moved {
+			return err
+		}
+	}
 	there, err := s.get(&c.mergeCursor, c.i, &r.message)
 	if there {
 		err = r.feed(c, offset)
@@ -177,7 +192,8 @@ func (r *Executor) feed(c *pipeCursor, offset uint64) error {
 		action = actionSkip
 	case c.stray:
 		action = actionStray
-	default:
+	}
+	if r.rebuild == nil && (!c.stray || r.sources[c.source].previewed) {
 		r.rewind(c)
 	}
 	r.entry.message(action, c, offset)
@@ -201,49 +217,38 @@ func (r *Executor) push(c *pipeCursor, action journalAction) (late, skipped bool
 	m := &r.message
 	r.takenBytes += len(m.Key) + len(m.Value)
 	r.unsavedBytes += max(len(m.Key)+len(m.Value), 1) // an empty one is replayed too
-	r.rowBytesLeft = pipeMessageRows
+	r.rowBytesLeft, r.unwritable = pipeMessageRows, nil
+	r.pushing = c
 	switch action {
 	case actionSkip:
-		r.addLetter(c, "it was skipped, because it had failed the pipeline")
+		r.pushing = nil
+		r.noteSkipped(c, errSkippedByHand)
 		return false, true, nil
 	case actionStray:
 		err = r.windows.PushStray(int(c.source), m, r.emit)
 	default:
 		err = r.op.Push(int(c.source), m, r.emit)
 	}
-	if err == nil && r.rowBytesLeft < 0 {
-		err = fmt.Errorf("it produces more than %d bytes of rows", pipeMessageRows)
-	}
+	r.pushing = nil
 	if r.metered != nil {
 		r.takenWork += r.metered.TakeWork(int(c.source))
 	}
 	late, why := r.op.Dropped()
-	if late {
+	if why = cmp.Or(why, r.unwritable); late {
 		r.addLetter(c, "late")
-	} else if why != nil && r.wantsLetters() {
-		r.addLetter(c, why.Error())
+	} else if why != nil {
+		r.noteSkipped(c, why)
 	}
 	return late, why != nil, err
 }
 
-// takeRow adds a row to the step.
-func (r *Executor) takeRow(row query.Row) {
-	if r.recovery != nil { // it was written before
-		r.recovery.rowsLeft--
-		return
+var errSkippedByHand = errors.New("it was skipped, because it had failed the pipeline")
+
+func (r *Executor) noteSkipped(c *pipeCursor, why error) {
+	r.firstSkipped[c.source].Note(&r.message, why)
+	if r.wantsLetters() {
+		r.addLetter(c, why.Error())
 	}
-	r.rowBytesLeft -= len(row.Key) + len(row.JSON) + record.RecordHeaderBytes
-	if r.rowBytesLeft < 0 {
-		return
-	}
-	at := pipeRow{key: len(r.arena), timeMs: row.TimeMs}
-	if at.hasKey = row.Key != nil && len(row.Key) <= record.KeyBytesMax; at.hasKey {
-		r.arena = append(r.arena, row.Key...)
-	}
-	at.value = len(r.arena)
-	r.arena = append(r.arena, row.JSON...)
-	at.end = len(r.arena)
-	r.rows = append(r.rows, at)
 }
 
 // flush adds pending rows.
@@ -272,6 +277,7 @@ func (r *Executor) finish() (s *Step, err error) {
 	case len(s.Pages) == 0 && r.entry.count == 0 && r.saving == nil:
 		return nil, nil
 	}
+	s.Lost += r.withheld
 	r.addJournal(s)
 	r.steps++
 	r.lost += s.Lost
@@ -300,17 +306,4 @@ func (r *Executor) takePages() (pages []engine.PipelinePage, lost uint64) {
 			cmp.Compare(a.Source, b.Source), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	return pages, lost
-}
-
-// addRows copies the rows, because the arena is used again while they are written.
-func (r *Executor) addRows(s *Step) {
-	arena := bytes.Clone(r.arena)
-	s.Rows = make([]record.Record, len(r.rows))
-	for i, row := range r.rows {
-		s.Rows[i] = record.Record{
-			TimeMs: row.timeMs, HasKey: row.hasKey, Key: arena[row.key:row.value:row.value],
-			Value: arena[row.value:row.end:row.end],
-		}
-	}
-	s.Size = len(arena) + len(s.Rows)*record.RecordHeaderBytes + s.BytesMax()
 }

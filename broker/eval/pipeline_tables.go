@@ -7,7 +7,6 @@ import (
 
 	"ayder/engine"
 	"ayder/internal/codec"
-	"ayder/netpoll"
 	"ayder/query"
 	"ayder/query/schema"
 )
@@ -23,7 +22,7 @@ type pipeTable struct {
 
 // tableWork is how far an executor has come with its tables, before and after a step reads.
 type tableWork struct {
-	loadingSince int64 // not 0: the messages of the last scan wait for the tables
+	loading bool // the messages of the last scan wait for the tables
 
 	found     []byte                 // what the step's lookups found, as far as it is in no record yet
 	foundSent int                    // bytes of it in the records before the step's own
@@ -113,7 +112,7 @@ func (r *Executor) loadTables() (ready bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		if r.loadingSince == 0 || t.topic == nil || t.topic.ID() != topic.ID() {
+		if !r.loading || t.topic == nil || t.topic.ID() != topic.ID() {
 			t.aim(r.env, topic)
 		}
 	}
@@ -125,9 +124,7 @@ func (r *Executor) loadTables() (ready bool, err error) {
 		}
 		left -= page.size()
 		if !r.fits() || (left <= 0 && !done) {
-			if r.loadingSince == 0 {
-				r.loadingSince = netpoll.Now()
-			}
+			r.loading = true
 			r.waitsFor = timeWait{kind: waitTable, input: r.tables[i].name}
 			return false, nil
 		}
@@ -135,30 +132,8 @@ func (r *Executor) loadTables() (ready bool, err error) {
 			i++
 		}
 	}
-	if r.loadingSince != 0 {
-		r.excuseSilence(netpoll.Now() - r.loadingSince)
-		r.loadingSince = 0
-	}
+	r.loading = false
 	return true, nil
-}
-
-// excuseSilence keeps the inputs from seeming idle because the executor has not looked at them for so long.
-func (r *Executor) excuseSilence(ns int64) {
-	later := func(times ...*int64) {
-		for _, at := range times {
-			if *at != 0 {
-				*at += ns
-			}
-		}
-	}
-	later(&r.startedAt)
-	for i := range r.sources {
-		s := &r.sources[i]
-		later(&s.grewAt, &s.wokeAt)
-		for _, c := range s.cursors {
-			later(&c.grewAt, &c.heldSince)
-		}
-	}
 }
 
 // readWithTables is read for a pipeline with lookups. It leaves what they found in r.found.

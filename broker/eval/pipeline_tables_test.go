@@ -228,12 +228,12 @@ func TestLoadingATableMakesNoMessageLate(t *testing.T) {
 		f.put(1, padded(1, pipeTableBytes/2))
 	}
 	s.once()
-	if s.loadingSince == 0 {
+	if !s.loading {
 		t.Fatal("the table was loaded at once")
 	}
 	f.produceTo("l", 0, `{"id":0,"ts":2}`)
 	s.age(2 * time.Hour)
-	s.loadingSince -= int64(2 * time.Hour)
+	s.scannedAt -= int64(2 * time.Hour)
 	if read := s.drain(); read != 2 || s.counts.Late > 0 {
 		t.Errorf("%+v", s.counts)
 	}

@@ -2,6 +2,7 @@ package eval
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"log/slog"
 	"math"
@@ -15,7 +16,6 @@ import (
 	"ayder/broker/brokertest"
 	"ayder/engine"
 	"ayder/internal/record"
-	"ayder/netpoll"
 	"ayder/test/testkit"
 )
 
@@ -24,15 +24,20 @@ type store struct {
 	t   *testing.T
 	log brokertest.Log
 	env Env
+
+	agedMs uint64        // by which the log's time is ahead of the clock
+	stamps record.Stamps // of what produceTo writes
 }
 
 func newStore(t *testing.T, partitions uint32, topics ...string) *store {
 	clock := func() uint64 { return uint64(time.Now().UnixMilli()) }
-	f := &store{t: t, env: Env{
+	f := &store{t: t, stamps: record.ServerStamps, env: Env{
 		Engine: engine.New(engine.Config{Shards: 1}), Logger: slog.Default(), StepBytesMax: 1 << 20,
-		Now: clock, Stamp: clock, VisibleBeforeMs: func() uint64 { return clock() + 1 },
+		Stamp: clock, VisibleBeforeMs: func() uint64 { return clock() + 1 },
 		StateMemory: NewStateMemory(0), BufferMemory: NewStateMemory(0),
+		Chains: &Chains{Wake: func(uint32) {}}, Upgraded: func() bool { return true },
 	}}
+	f.env.Now = func() uint64 { return f.env.Stamp() + f.agedMs }
 	for _, name := range append(topics, "out") {
 		f.commit(func(s *engine.Shard, b *record.Batch) (any, error) {
 			return s.Catalogue().CreateTopic(b, engine.TopicSpec{Name: name, Partitions: partitions})
@@ -44,7 +49,7 @@ func newStore(t *testing.T, partitions uint32, topics ...string) *store {
 func (f *store) commit(change func(*engine.Shard, *record.Batch) (any, error)) {
 	f.t.Helper()
 	s, b := f.env.Engine.Shard(0), record.NewBatch()
-	b.TimeMs = f.env.Stamp()
+	b.TimeMs = f.env.Now()
 	if _, err := change(s, b); err != nil {
 		f.t.Fatal(err)
 	}
@@ -61,10 +66,10 @@ func (f *store) topic(name string) *engine.Topic { return f.env.Engine.Topic([]b
 
 func (f *store) produceTo(topic string, partition int, lines ...string) {
 	p := f.topic(topic).Partition(uint32(partition))
-	p.NoteStamps(engine.ServerStamps)
 	f.commit(func(s *engine.Shard, b *record.Batch) (_ any, err error) {
 		for i := 0; i < len(lines) && err == nil; i++ {
-			_, err = s.Produce(b, p, &record.Record{TimeMs: b.TimeMs, Value: []byte(lines[i])}, engine.ProduceOptions{})
+			m := record.Record{TimeMs: f.env.Stamp(), Stamps: f.stamps, Value: []byte(lines[i])}
+			_, err = s.Produce(b, p, &m, engine.ProduceOptions{})
 		}
 		return nil, err
 	})
@@ -95,7 +100,7 @@ func (f *store) pipeline(name, what string, topics ...string) *stepper {
 }
 
 func (f *store) pipelineOf(spec *engine.PipelineSpec, topics ...string) *stepper {
-	spec.Into = f.topic("out").Partition(0).Stream()
+	spec.Into = cmp.Or(spec.Into, f.topic("out").Partition(0).Stream())
 	for _, topic := range topics {
 		in := engine.PipelineInput{All: true}
 		if t := f.topic(topic); t != nil {
@@ -114,8 +119,10 @@ func (f *store) pipelineOf(spec *engine.PipelineSpec, topics ...string) *stepper
 }
 
 func (s *stepper) progress() engine.PipelineProgress {
-	return s.f.env.Engine.Shard(0).Steps().Progress(s.f.topic("out").Partition(0), s.pipe.ID())
+	return s.f.env.Engine.Shard(0).Steps().Progress(s.into(), s.pipe.ID())
 }
+
+func (s *stepper) into() *engine.Partition { return s.env.Engine.Partition(s.pipe.Spec().Into) }
 
 // restart replaces the executor, as a crash does.
 func (s *stepper) restart() {
@@ -136,7 +143,7 @@ func (s *stepper) once() Result {
 	r := s.work(s.worker)
 	if step := r.Step; step != nil {
 		s.f.commit(func(shard *engine.Shard, b *record.Batch) (any, error) {
-			return nil, shard.Steps().Add(b, s.f.topic("out").Partition(0), &step.PipelineStep, step.Rows)
+			return nil, shard.Steps().Add(b, s.into(), &step.PipelineStep, step.Rows)
 		})
 		for _, row := range step.Rows {
 			s.rows = append(s.rows, string(row.Value))
@@ -144,6 +151,9 @@ func (s *stepper) once() Result {
 		for _, value := range step.Records {
 			s.logged += len(value)
 		}
+	}
+	if r.Frontier != nil {
+		s.env.Chains.Publish(s.pipe.ID(), r.Frontier)
 	}
 	for i := 0; r.Letters != nil && i < len(r.Letters.Records); i++ {
 		s.letters = append(s.letters, fmt.Sprint(r.Letters.Serial, " ", string(r.Letters.Records[i].Value)))
@@ -169,17 +179,12 @@ func (s *stepper) drain() uint64 {
 
 // state is what an executor would save.
 func (r *Executor) state() string {
-	piece, _ := r.op.Save()(r.appendTimes(nil), math.MaxInt32)
+	piece, _ := r.op.Save()(r.appendNotes([]byte{0}, true), math.MaxInt32)
 	return string(piece)
 }
 
 // neverIdle keeps the partitions from becoming idle, however slow the machine is.
-func (s *stepper) neverIdle() {
-	later := netpoll.Now() + int64(time.Hour)
-	for i := range s.sources {
-		s.sources[i].grewAt, s.sources[i].wokeAt = later, later
-	}
-}
+func (s *stepper) neverIdle() { s.startedMs = s.env.Now() + 3600e3 }
 
 func TestPipelineWaitsForAPartitionThatIsBehind(t *testing.T) {
 	f := newStore(t, 2, "l")
@@ -194,14 +199,15 @@ func TestPipelineWaitsForAPartitionThatIsBehind(t *testing.T) {
 	}
 }
 
-// One producer's clock is fast. That is no reason to open windows again, whatever lead the log's time has.
+// One producer's clock is fast, and max_ahead lets it move the watermark. That is no reason to open windows again,
+// whatever lead the log's time has.
 func TestAFastProducerRewindsNothing(t *testing.T) {
 	const now = 1_800_000_000_000
 	for _, c := range []struct{ leadMs, fastMs int }{{800, 60_500}, {86_400_000, 300_000}} {
 		f := newStore(t, 1, "l")
 		f.env.Stamp, f.env.Now = func() uint64 { return now }, func() uint64 { return now + uint64(c.leadMs) }
-		s := f.pipeline("counts", `"query":{"source":{"topic":"l"},"window":{"size_ms":1000,"ts_field":"ts"},
-			"aggregate":{"measures":[{"op":"count"}]}}`, "l")
+		s := f.pipeline("counts", `"query":{"source":{"topic":"l"},"window":{"size_ms":1000,"ts_field":"ts",
+			"max_ahead_ms":300000},"aggregate":{"measures":[{"op":"count"}]}}`, "l")
 		for _, ms := range []int{now, now + c.fastMs, now} {
 			f.produceTo("l", 0, timed(ms, ms+1)...)
 			s.drain()
@@ -253,13 +259,12 @@ func TestPipelineStepsReplayToTheSameState(t *testing.T) {
 
 // age makes the executor believe that it has been silent for longer.
 func (s *stepper) age(d time.Duration) {
+	s.f.agedMs += uint64(d.Milliseconds())
 	s.startedAt -= int64(d)
 	for i := range s.sources {
-		source := &s.sources[i]
-		source.grewAt -= int64(d)
-		source.wokeAt -= int64(d)
-		for _, c := range source.cursors {
-			c.grewAt -= int64(d)
+		s.sources[i].grewAt -= int64(d)
+		if s.sources[i].heldSince != 0 {
+			s.sources[i].heldSince -= int64(d)
 		}
 	}
 }

@@ -1,37 +1,50 @@
 package eval
 
 import (
-	"errors"
 	"fmt"
 	"math"
+	"math/bits"
+	"slices"
 	"time"
 
-	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/netpoll"
+	"ayder/internal/record"
 )
 
-// sourceTime is what a pipeline has learned of the clocks behind a source. It is saved in the journal.
-//
-// A message is punctual unless its event time is ahead of its arrival in the log. While punctual messages keep coming,
-// one that is ahead has a wrong clock, and must not make the others late. But a program may also write times ahead on
-// purpose, to close its last window or in a simulation. So they are believed once the punctual ones have stopped.
+// sourceTime is what moves a source's event time besides the message at hand. Decision 0056 has the rules.
 type sourceTime struct {
-	stamps engine.Stamps // of the messages so far
+	// These are saved in the journal.
+	stamps    record.Stamps // of its messages: see noteStamps
+	reachedMs int64         // the latest time of its strays that counts, once nothing holds it back
+	ahead     []int64       // times that were ahead of their arrival, and do not count yet; rising
+	leadMs    int64         // the most that a time was ahead
 
-	punctual                     uint64 // messages, since one that was ahead was last believed
-	punctualSinceMs, punctualMs  int64  // when the first and the last of them arrived
-	ahead                        uint64 // messages that were not believed, since the last punctual one
-	firstAheadMs, highestAheadMs int64  // the first and the highest of their times, without outliers
+	asOfMs     uint64 // the log's time before which all that has arrived was there at the last scan
+	grewAt     int64  // when a partition last grew
+	idle       bool   // it has passed its idle timeout
+	idleFromMs int64  // the event time that it had reached by then
 }
 
-// oddStamps is a bit beside those of engine.Stamps: a message's timestamp is far from its frame's time.
-const oddStamps engine.Stamps = 1 << 7
+// noteStamps takes those of the next message. One time of a producer's counts for good. Otherwise the last message
+// decides, of which the log may not know who stamped it.
+func (s *sourceTime) noteStamps(of record.Stamps) {
+	if s.stamps = (s.stamps & record.OwnStamps) | of; s.stamps != record.ServerStamps {
+		s.stamps &= record.OwnStamps
+	}
+}
 
-// hasOwnTimes reports whether the server's clock says nothing about the times of a source. Its partitions know that
-// exactly, but only of the messages that this process has written. Others are judged by their frames.
-func (s *pipeSource) hasOwnTimes() bool {
-	return s.clock != nil || s.stamps&engine.OwnStamps != 0 || s.stamps == oddStamps
+// peekStamps is for a source of which nothing was read, as after start = 'latest'. Its last messages speak for it.
+func (r *Executor) peekStamps(s *pipeSource) error {
+	for _, c := range s.cursors {
+		last := scanPage{large: 1}
+		if err := r.fill(&last, c.between(max(c.read, 1)-1, c.read, false), 1, 1); err != nil {
+			return err
+		}
+		if last.messages != nil {
+			s.noteStamps(last.messages[0].stamps)
+		}
+	}
+	return nil
 }
 
 // arrivalMs is when c's message came into the log. The log's time may have a lead, so it is at most the clock's.
@@ -42,102 +55,59 @@ func (r *Executor) arrivalMs(c *pipeCursor) int64 {
 	return int64(r.clockMs)
 }
 
-// aheadMs is how far the time of c's message is ahead of its arrival. The server's own stamps never are.
-func (r *Executor) aheadMs(s *pipeSource, c *pipeCursor) int64 {
-	if ms := c.times[c.i]; ms != noTime && s.hasOwnTimes() {
+// leadMs is how far the time of c's message is ahead of its arrival. The server's own stamps never are.
+func (r *Executor) leadMs(s *pipeSource, c *pipeCursor) int64 {
+	if ms := c.times[c.i]; ms != noTime && (s.clock != nil || c.head().stamps != record.ServerStamps) {
 		return ms - r.arrivalMs(c)
 	}
-	return math.MinInt64
+	return 0
 }
 
-// aheadSlackMs is by how much a message may be ahead and still be punctual.
-func (r *Executor) aheadSlackMs() int64 { return min(r.windows.LatenessMs(), punctualSlackMs) }
-
-// distrusts reports whether c's message is ahead, and must not move the watermark.
-func (r *Executor) distrusts(s *pipeSource, c *pipeCursor) bool {
-	return r.aheadMs(s, c) > r.aheadSlackMs() && s.punctual >= strayRun && r.arrivalMs(c) < r.trustAtMs(s)
-}
-
-func (r *Executor) isTooFarAhead(aheadMs int64) bool {
-	return r.times.MaxAheadMs != nil && aheadMs > *r.times.MaxAheadMs
-}
-
-// trustAtMs is when times ahead will be believed, unless a punctual message comes first. The more punctual ones there
-// were, and the longer they have been coming, the later that is.
-func (r *Executor) trustAtMs(s *pipeSource) int64 {
-	if s.ahead >= min(trustFactor*s.punctual, trustAheadMax) {
-		return math.MinInt64
+func (r *Executor) allowedLeadMs() int64 {
+	if ms := r.times.MaxAheadMs; ms != nil {
+		return *ms + r.times.ShiftMs
 	}
-	pause := max(trustFactor*(s.punctualMs-s.punctualSinceMs), trustPauseMsMin)
-	if s.ahead >= strayRun {
-		pause = min(pause, trustRunPauseMs)
-	}
-	return s.punctualMs + pause
+	return r.times.ShiftMs
 }
 
-// noteTime learns from the message of c that was taken.
-func (r *Executor) noteTime(s *pipeSource, c *pipeCursor) {
-	r.noteStamp(s, c.head())
-	ahead := r.aheadMs(s, c)
-	ms := c.times[c.i]
-	switch {
-	case ahead == math.MinInt64, r.isTooFarAhead(ahead):
-	case ahead <= r.aheadSlackMs():
-		s.punctualMs = max(s.punctualMs, r.arrivalMs(c))
-		if s.punctual == 0 {
-			s.punctualSinceMs = s.punctualMs
-		}
-		s.punctual++
-		s.ahead = 0
-	case !c.stray && s.punctual >= strayRun: // those that were not believed before it now are: see timeAhead
-		s.punctual, s.punctualMs = 0, 0
-	case c.stray && (s.punctual >= strayRun || !c.outlier):
-		s.ahead++
-		if s.ahead == 1 {
-			s.firstAheadMs, s.highestAheadMs = noTime, noTime
-		}
-		if !c.outlier {
-			s.highestAheadMs = max(s.highestAheadMs, ms)
-			if s.firstAheadMs == noTime {
-				s.firstAheadMs = ms
-			}
-		}
+// noteAhead remembers a time until the clock reaches it. Of those that differ by less than about a sixteenth of their
+// lead only the latest is kept, so that a fast clock takes few places.
+func (s *sourceTime) noteAhead(ms, arrivalMs int64) {
+	near := func(other int64) bool { return (other^ms)>>bits.Len64(uint64(max(ms-arrivalMs, 0)/16)) == 0 }
+	switch i, _ := slices.BinarySearch(s.ahead, ms); {
+	case i < len(s.ahead) && near(s.ahead[i]):
+	case i > 0 && near(s.ahead[i-1]):
+		s.ahead[i-1] = ms
+	default:
+		s.ahead = slices.Insert(s.ahead, i, ms)
+		s.ahead = s.ahead[:min(len(s.ahead), pipeAheadTimesMax)]
 	}
 }
 
-// noteOldStamps looks at the last message that was read of each partition, since steps of the old format do not say
-// whose timestamps they had. One that is damaged says nothing.
-func (r *Executor) noteOldStamps() error {
-	r.clockMs, r.logMs = r.env.Stamp(), r.env.Now()
-	for i := range r.sources {
-		s := &r.sources[i]
-		for _, c := range s.cursors {
-			if c.read == 0 {
-				continue
-			}
-			last := scanPage{large: 1}
-			switch err := r.fill(&last, c.between(c.read-1, c.read, false), 1, 1); {
-			case errors.Is(err, problem.TierUnavailable):
-				return err
-			case err == nil && last.messages != nil:
-				r.noteStamp(s, &last.messages[0])
-			}
-		}
-	}
-	return nil
-}
-
-// noteStamp notes a timestamp that the server's clock cannot have given.
-func (r *Executor) noteStamp(s *pipeSource, m *pageMessage) {
-	age := int64(m.frameMs - m.timeMs)
-	lead := int64(r.logMs) - int64(r.clockMs)
-	if m.frameMs != 0 && (age < 0 || (age > stampAgeMsMax && max(age-lead, lead-age) > stampAgeMsMax)) {
-		s.stamps |= oddStamps
+// comeTrue lets the times count that a clock has reached. They wait as long as the others wait for a silent partition,
+// or a device with a fast clock would make those late that are a little delayed.
+func (s *sourceTime) comeTrue(clockMs int64) {
+	for len(s.ahead) > 0 && s.ahead[0]+pipeSilenceMs <= clockMs {
+		s.reachedMs, s.ahead = max(s.reachedMs, s.ahead[0]), s.ahead[1:]
 	}
 }
 
-// moveTime advances a source that has nothing to read, if its time can move without messages and something waits for
-// that. Otherwise it notes what the pipeline waits for, and when to look again.
+// catchUp advances a source by the strays that it has taken, as far as its next message allows.
+func (r *Executor) catchUp(c *pipeCursor) (moved bool, err error) {
+	s := &r.sources[c.source]
+	ms := min(c.placeMs, s.reachedMs)
+	if s.previewed {
+		ms = min(max(ms, min(c.placeMs, s.promisedMs), r.waitedOut(s, s.reachedMs)), s.limitMs)
+	}
+	latest := r.latest()[s.index]
+	if dueMs, due := r.windows.NextDue(s.index); ms <= latest || (latest != noTime && r.paced == nil && (!due || ms < dueMs)) {
+		return false, nil
+	}
+	return true, r.logAdvance(s.index, ms)
+}
+
+// moveTime advances a source of which nothing can be taken, if its time can move without that and something waits for
+// it. Otherwise it notes what the pipeline waits for, and when to look again.
 func (r *Executor) moveTime() (moved bool, err error) {
 	if r.windows == nil {
 		return false, nil
@@ -146,6 +116,11 @@ func (r *Executor) moveTime() (moved bool, err error) {
 	for i := range r.pipe.Spec().Inputs {
 		s := &r.sources[i]
 		if len(s.heap) > 0 {
+			if s.previewed {
+				if moved, err := r.catchUp(s.heap[0].of); moved {
+					return true, err
+				}
+			}
 			continue
 		}
 		needMs, blocks, forRows := r.timeNeeded(i, latest)
@@ -155,23 +130,27 @@ func (r *Executor) moveTime() (moved bool, err error) {
 		if needMs == math.MaxInt64 {
 			continue
 		}
-		ms, waitMs := latest[i], int64(math.MaxInt64)
+		ms, waitMs := latest[i], never
 		if ms < needMs || ms == noTime {
 			ms, waitMs = r.timeWithoutMessages(s, needMs)
 		}
 		if ms >= needMs && ms != noTime {
-			r.entry.time(actionAdvance, i, ms)
-			return true, r.advance(i, ms)
+			return true, r.logAdvance(i, ms)
 		}
-		if waitMs != math.MaxInt64 {
-			wait := time.Duration(min(waitMs, pipeClockCheckMsMax)) * time.Millisecond
-			r.retry(netpoll.Now() + int64(max(wait, pipeClockCheckMin)))
-		}
+		r.await(s, waitMs)
 		if forRows && r.waitsFor.kind != waitOtherSide {
-			r.waitsFor = r.describeWait(s, needMs, blocks, waitMs != math.MaxInt64)
+			r.waitsFor = r.describeWait(s, needMs, blocks, waitMs != never)
 		}
 	}
 	return false, nil
+}
+
+// never is the wait for something that the clock does not bring.
+const never int64 = math.MaxInt64
+
+func (r *Executor) logAdvance(source int, ms int64) error {
+	r.entry.time(actionAdvance, source, ms)
+	return r.advance(source, ms)
 }
 
 func (r *Executor) advance(source int, ms int64) error {
@@ -181,7 +160,7 @@ func (r *Executor) advance(source int, ms int64) error {
 		return failPipe("%v", err)
 	}
 	r.usedBytes += max(before-r.op.StateBytes(), 0)
-	r.sources[source].freeMs = math.MinInt64
+	r.sources[source].forgetFree()
 	return nil
 }
 
@@ -199,7 +178,7 @@ func (r *Executor) timeNeeded(source int, latest [engine.PipelineInputsMax]int64
 	if behind, both := r.paced.Order(); behind != source || both || len(r.sources[other].heap) == 0 {
 		return ms, false, needed
 	}
-	if free := latest[other] - r.windows.Reach(0); !needed || free < ms {
+	if free := latest[other] - r.paced.SpanMs(); !needed || free < ms {
 		ms = free
 	}
 	return ms, true, true
@@ -213,7 +192,7 @@ func (r *Executor) timeToFree(source int, latest [engine.PipelineInputsMax]int64
 		return math.MaxInt64
 	}
 	ms, ok := r.paced.NextExpiry()
-	ms = max(ms, r.windows.Reach(min(latest[0], latest[1])))
+	ms = max(ms, min(latest[0], latest[1])+r.paced.SpanMs())
 	if !ok || latest[source] >= ms {
 		return math.MaxInt64
 	}
@@ -221,52 +200,74 @@ func (r *Executor) timeToFree(source int, latest [engine.PipelineInputsMax]int64
 }
 
 // timeWithoutMessages returns the time that a source with nothing to read may have now, or noTime, and how long it will
-// take to reach needMs, or the greatest int64 if only a message can get it there.
+// take to reach needMs.
 func (r *Executor) timeWithoutMessages(s *pipeSource, needMs int64) (ms, waitMs int64) {
-	ms, waitMs = noTime, math.MaxInt64
-	for _, by := range [...]func(*pipeSource, int64) (int64, int64){r.timeByClock, r.timeWhenIdle, r.timeAhead} {
+	ms, waitMs = noTime, never
+	for _, by := range [...]func(*pipeSource, int64) (int64, int64){
+		r.timeByClock, r.timeByWriters, r.timeByStrays, r.timeWhenIdle,
+	} {
 		at, wait := by(s, needMs)
 		ms, waitMs = max(ms, at), min(waitMs, wait)
 	}
 	return ms, waitMs
 }
 
-// timeByClock is for a source whose messages the server stamps: none can come that is older than its clock.
+// followsClock reports whether no message can come into a source that is older than the server's clock.
+func (s *pipeSource) followsClock() bool {
+	if s.writers != nil {
+		return s.promisedMs != noTime && s.restMs != never
+	}
+	return s.clock == nil && s.stamps == record.ServerStamps
+}
+
+// timeByClock is for a source whose messages the server stamps. A side of a join that has no messages is taken to be
+// like the other only if that has rows without it.
 func (r *Executor) timeByClock(s *pipeSource, needMs int64) (ms, waitMs int64) {
-	if s.hasOwnTimes() {
-		return noTime, math.MaxInt64
-	}
-	// A side of a join that has shown no timestamps is probably like the other: its import may be still to come.
-	if r.paced != nil && s.stamps == 0 && r.sources[1-s.index].hasOwnTimes() {
-		return noTime, math.MaxInt64
-	}
-	// If all its messages are from before a restart, producers with their own times may still be reconnecting.
-	runMs := (netpoll.Now() - r.startedAt) / 1e6
-	if s.written && s.stamps == 0 && runMs < unknownStampsWaitMs {
-		return noTime, unknownStampsWaitMs - runMs
+	other := &r.sources[1-s.index]
+	likeOther := r.paced != nil && !s.written && s.clock == nil && r.paced.Outer(other.index) && other.followsClock()
+	if s.previewed || s.writers != nil || (!s.followsClock() && !likeOther) {
+		return noTime, never
 	}
 	ms = min(int64(r.visibleBeforeMs)-1, int64(r.clockMs)-clockGraceMs)
 	return ms, needMs - ms
+}
+
+// timeByStrays is for the times of messages that could not move the watermark when they were taken.
+func (r *Executor) timeByStrays(s *pipeSource, needMs int64) (ms, waitMs int64) {
+	s.comeTrue(int64(r.clockMs))
+	ms, waitMs = s.reachedMs, never
+	if i, _ := slices.BinarySearch(s.ahead, needMs); i < len(s.ahead) {
+		waitMs = s.ahead[i] + pipeSilenceMs - int64(r.clockMs)
+	}
+	if s.previewed {
+		return min(ms, s.limitMs), waitMs
+	}
+	if ms > r.latest()[s.index] {
+		if freeMs, c := r.slowest(s, r.startedMs); freeMs < ms {
+			return freeMs, int64(max(c.heardMs, r.startedMs) + pipeSilenceMs - s.asOfMs)
+		}
+	}
+	return ms, waitMs
 }
 
 // timeWhenIdle lets the time of a silent source run on from its last message. Going straight to the clock would make
 // the rest of a history late whose import has paused. A silent side of a join also follows the other one.
 func (r *Executor) timeWhenIdle(s *pipeSource, needMs int64) (ms, waitMs int64) {
 	timeoutMs := r.times.IdleTimeoutMs
-	if timeoutMs == nil {
-		return noTime, math.MaxInt64
+	if timeoutMs == nil || r.rebuild != nil || s.followsClock() {
+		return noTime, never
 	}
-	silentMs := (netpoll.Now() - max(s.grewAt, r.startedAt)) / 1e6
+	silentMs := (r.scannedAt - max(s.grewAt, r.startedAt)) / 1e6
 	if silentMs < *timeoutMs {
 		return noTime, *timeoutMs - silentMs
 	}
 	latest := r.latest()
 	if !s.idle {
-		s.idle, s.idleFromMs = true, latest[s.index]
+		s.idle, s.idleFromMs = true, max(latest[s.index], s.reachedMs)
 	}
-	ms, waitMs = noTime, math.MaxInt64
+	ms, waitMs = noTime, never
 	if s.idleFromMs != noTime {
-		ms = min(s.idleFromMs+silentMs, max(s.idleFromMs, int64(r.clockMs)))
+		ms = min(s.idleFromMs+silentMs, max(s.idleFromMs, int64(r.clockMs)+r.times.ShiftMs))
 		waitMs = needMs - ms
 	}
 	if r.paced != nil {
@@ -275,63 +276,39 @@ func (r *Executor) timeWhenIdle(s *pipeSource, needMs int64) (ms, waitMs int64) 
 	return ms, waitMs
 }
 
-// timeAhead is for times that were ahead and have not been contradicted. They come true with the clock, or are believed
-// when the punctual messages have stopped.
-func (r *Executor) timeAhead(s *pipeSource, needMs int64) (ms, waitMs int64) {
-	if s.ahead == 0 || s.highestAheadMs == noTime || s.highestAheadMs < needMs {
-		return noTime, math.MaxInt64
-	}
-	clockMs := int64(r.clockMs)
-	// The punctual ones could not come while the server was down, and lower times may still come in other partitions.
-	quietAt := max(r.startedAt+trustPauseMsMin*1e6, s.grewAt+int64(pipeIdleAfter))
-	trustMs := max(r.trustAtMs(s), clockMs+(quietAt-netpoll.Now())/1e6)
-	switch {
-	case clockMs >= trustMs:
-		return s.highestAheadMs, 0
-	case clockMs >= s.firstAheadMs:
-		return min(clockMs, s.highestAheadMs), min(trustMs, needMs) - clockMs
-	}
-	return noTime, min(trustMs, s.firstAheadMs) - clockMs
-}
-
-// watermark returns nil if there is none yet.
-func (r *Executor) watermark() *int64 {
-	of := r.watermarks()
-	ms := of[0]
-	if r.paced != nil {
-		ms = min(ms, of[1])
-	}
-	if ms == noTime {
-		return nil
-	}
-	return &ms
-}
-
 // timeWait is what a pipeline waits for before it reads on or gives its next row.
 type timeWait struct {
 	kind  waitKind
 	input string
-	ms    int64
-	sql   bool // the pipeline is written in SQL
+	ms    int64 // or the partition
+	sql   bool  // the pipeline is written in SQL
 }
 
 type waitKind uint8
 
 const (
 	waitNothing waitKind = iota
-	waitPartitions
+	waitPartition
 	waitTime
 	waitMessage
+	waitStamps
 	waitOtherSide
 	waitTable
+	waitWriter
+	waitRebuild
 )
 
 func (r *Executor) describeWait(s *pipeSource, needMs int64, blocks, timeMoves bool) timeWait {
 	w := timeWait{waitMessage, r.inputName(s), needMs, r.sql}
-	if timeMoves {
+	switch {
+	case s.writers != nil && (s.limitMs < needMs || r.writersLag(s)):
+		w.kind, w.input = waitWriter, s.slowestWriter
+	case timeMoves:
 		w.kind = waitTime
-	} else if blocks {
+	case blocks:
 		w.kind = waitOtherSide
+	case s.written && s.writers == nil && s.clock == nil && s.stamps == 0:
+		w.kind = waitStamps
 	}
 	return w
 }
@@ -345,23 +322,29 @@ func (r *Executor) inputName(s *pipeSource) string {
 
 // String is empty if it waits only for more messages.
 func (w timeWait) String() string {
-	at := time.UnixMilli(w.ms).UTC().Format("2006-01-02T15:04:05.000Z")
-	advice := "set window.idle_timeout_ms to go on without one"
+	at := time.UnixMilli(w.ms).UTC().Format(timeLayout)
+	advice := "set window.idle_timeout_ms to go on without"
 	if w.sql {
-		advice = "give the pipeline WITH (idle_timeout = INTERVAL '1 minute') to go on without one"
+		advice = "give the pipeline WITH (idle_timeout = INTERVAL '1 minute') to go on without"
 	}
 	switch w.kind {
-	case waitPartitions:
-		return fmt.Sprintf("partitions of %q that are behind", w.input)
+	case waitPartition:
+		return fmt.Sprintf("partition %d of %q, which is behind; %s it", w.ms, w.input, advice)
 	case waitTable:
 		return fmt.Sprintf("table %q to be loaded", w.input)
 	case waitTime:
 		return fmt.Sprintf("the time of %q to reach %s", w.input, at)
 	case waitMessage:
-		return fmt.Sprintf("a message in %q with a time of %s or later; %s", w.input, at, advice)
+		return fmt.Sprintf("a message in %q with a time of %s or later; %s one", w.input, at, advice)
+	case waitStamps:
+		return fmt.Sprintf("a message in %q, since the log does not say who stamped the last one; %s one", w.input, advice)
 	case waitOtherSide:
-		return fmt.Sprintf("a message in %q with a time of %s or later, before it reads more of the other side; %s",
+		return fmt.Sprintf("a message in %q with a time of %s or later, before it reads more of the other side; %s one",
 			w.input, at, advice)
+	case waitWriter:
+		return fmt.Sprintf("pipeline %q, which may still write earlier rows to its input", w.input)
+	case waitRebuild:
+		return "its open windows to be rebuilt from the log"
 	}
 	return ""
 }

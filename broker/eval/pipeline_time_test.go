@@ -17,7 +17,7 @@ const startMs = 1_800_000_000_000
 func (f *store) stopClock() *uint64 {
 	now := new(uint64(startMs))
 	f.env.Stamp = func() uint64 { return *now }
-	f.env.Now, f.env.VisibleBeforeMs = f.env.Stamp, f.env.Stamp
+	f.env.VisibleBeforeMs = f.env.Stamp
 	return now
 }
 
@@ -68,17 +68,16 @@ func TestTheClockLeavesOwnTimestampsAlone(t *testing.T) {
 	f := newStore(t, 1, "l")
 	now := f.stopClock()
 	s := f.pipeline("p", counting(`"size_ms":1000`), "l")
-	f.topic("l").Partition(0).NoteStamps(engine.OwnStamps)
+	f.stamps = record.OwnStamps
+	f.produceTo("l", 0, `{}`)
+	f.stamps = record.ServerStamps
 	f.produceTo("l", 0, `{}`)
 	*now += 3600e3
 	if r := s.run(); r.RetryAt != 0 || s.rows != nil || !strings.Contains(s.waits(), "idle_timeout_ms") {
 		t.Errorf("%+v, %q; it waits for %s", r, s.rows, s.waits())
 	}
-	again := NewExecutor(s.env, s.pipe, s.progress())
-	for again.recovery != nil {
-		again.work(s.worker)
-	}
-	if !again.sources[0].hasOwnTimes() {
+	s.restart()
+	if s.drain(); s.rows != nil {
 		t.Error("a restart forgets whose timestamps they are")
 	}
 }
@@ -164,23 +163,66 @@ func TestOneWrongClockMakesNobodyLate(t *testing.T) {
 	}
 }
 
-// Programs close their last window with a message from the future.
-func TestATimeAheadIsBelievedAfterASilence(t *testing.T) {
-	for option, rows := range map[string]int{``: 1, `,"max_ahead_ms":1000`: 0} {
+func TestATimeAheadCountsWhenTheClockReachesIt(t *testing.T) {
+	for option, rows := range map[string][3]int{``: {0, 0, 1}, `,"max_ahead_ms":900000`: {1, 1, 1}} {
 		f := newStore(t, 1, "l")
 		now := f.stopClock()
 		s := f.pipeline("p", counting(`"size_ms":600000,"ts_field":"ts"`+option), "l")
 		report(f, now, s, 1)
 		f.produceTo("l", 0, timed(int(*now)+900e3, int(*now)+900e3+1)...)
-		if r := s.run(); s.rows != nil || (r.RetryAt != 0) != (rows == 1) {
-			t.Fatalf("%s: %+v, %q", option, r, s.rows)
+		for i, ms := range []uint64{0, 900e3, pipeSilenceMs} {
+			*now += ms
+			if r := s.run(); len(s.rows) != rows[i] || (rows[i] == 0 && r.RetryAt == 0) {
+				t.Errorf("%s, %d: %+v, %q", option, i, r, s.rows)
+			}
+			s.restart()
 		}
-		*now += trustPauseMsMin
-		s.age(time.Minute)
+	}
+}
+
+// It needs no earlier messages to know that, and a history is not taken to the present by it.
+func TestAnEarlyMessageFromTheFutureMakesNobodyLate(t *testing.T) {
+	f := newStore(t, 1, "l")
+	now := f.stopClock()
+	s := f.pipeline("p", counting(`"size_ms":10,"ts_field":"ts"`), "l")
+	for i := range 100 {
+		ms := i
+		if i == 0 || i == 5 {
+			ms = int(*now) + 1800e3
+		}
+		f.produceTo("l", 0, timed(ms, ms+1)...)
+		*now += 10e3
 		s.drain()
-		if len(s.rows) != rows {
-			t.Errorf("%s: %q", option, s.rows)
-		}
+	}
+	if s.counts.Late != 0 || len(s.rows) != 9 {
+		t.Errorf("%d late, %q", s.counts.Late, s.rows)
+	}
+}
+
+// All clocks are a little fast. That must not keep the whole backlog in open windows.
+func TestABacklogThatWasAheadClosesItsWindows(t *testing.T) {
+	f := newStore(t, 2, "l")
+	now := f.stopClock()
+	for i := range 4 * pipeStepMessages {
+		*now += 100
+		f.produceTo("l", i%2, timed(int(*now)+50, int(*now)+51)...)
+	}
+	s := f.pipeline("p", counting(`"size_ms":1000,"ts_field":"ts"`), "l")
+	for s.counts.Scanned < 2*pipeStepMessages && s.once().More {
+	}
+	if len(s.rows) < int(s.counts.Scanned)/10-10 || s.counts.Late != 0 {
+		t.Errorf("%d rows of %+v", len(s.rows), s.counts)
+	}
+}
+
+func TestAShiftedTimeIsNotAhead(t *testing.T) {
+	f := newStore(t, 1, "l")
+	now := f.stopClock()
+	s := f.pipeline("p", statement(`CREATE PIPELINE p INTO out AS
+		SELECT count(*) FROM l GROUP BY TUMBLE(_time + INTERVAL '8 hours', INTERVAL '1 second')`), "l")
+	report(f, now, s, 3)
+	if len(s.rows) != 2 {
+		t.Errorf("%q; it waits for %s", s.rows, s.waits())
 	}
 }
 
@@ -195,7 +237,7 @@ func TestTimesAheadComeTrue(t *testing.T) {
 		f.produceTo("l", 0, timed(int(*now)+3000, int(*now)+3001)...)
 		s.drain()
 	}
-	if len(s.rows) != 26 || s.counts.Late != 0 {
+	if len(s.rows) != 24 || s.counts.Late != 0 {
 		t.Errorf("%d rows, %d late", len(s.rows), s.counts.Late)
 	}
 }
@@ -219,40 +261,65 @@ func TestAClockStepCarriesItsStamp(t *testing.T) {
 	}
 }
 
-// A program writes its data, and then times ahead that close the windows. In whichever partitions they are, the highest
-// one counts, and nothing that was written before it contradicts it.
-func TestTimesAheadCloseTheWindowsOfAllPartitions(t *testing.T) {
-	const minute = 60_000
-	var simulation []string
-	for i := range 100 {
-		simulation = append(simulation, timed(startMs+i*5*minute+1, startMs+i*5*minute+2)...)
+// A producer sends each partition's batch in turn, or only now and then has one for a partition.
+func TestAMessageWaitsForSilentPartitions(t *testing.T) {
+	f := newStore(t, 8, "l")
+	now := f.stopClock()
+	s := f.pipeline("p", counting(`"size_ms":1000`), "l")
+	send := func(partition int, ms uint64) {
+		f.commit(func(shard *engine.Shard, b *record.Batch) (any, error) {
+			m := record.Record{TimeMs: ms, Stamps: record.OwnStamps, Value: []byte(`{}`)}
+			return shard.Produce(b, f.topic("l").Partition(uint32(partition)), &m, engine.ProduceOptions{})
+		})
+		s.drain()
 	}
-	flush, soon := timed(startMs+10*minute, startMs+10*minute+1), timed(startMs+2000, startMs+2001)
-	for name, c := range map[string]struct {
-		ahead [2][]string
-		rows  int
-	}{
-		"in the partition that ends first": {[2][]string{flush}, 1},
-		"before a lower one":               {[2][]string{flush, soon}, 2},
-		"for many hours":                   {[2][]string{nil, simulation}, 100},
-	} {
+	for i := range 30 {
+		*now += 1000
+		send(0, *now)
+		if i%5 == 4 {
+			send(i%7+1, *now-1)
+		}
+	}
+	*now += pipeSilenceMs
+	if s.drain(); s.counts.Late != 0 || s.counts.Scanned != 36 || len(s.rows) != 29 {
+		t.Errorf("%+v, %d rows; it waits for %s", s.counts, len(s.rows), s.waits())
+	}
+}
+
+func TestOnlyAnIdleTimeoutEndsTheWaitForAPartition(t *testing.T) {
+	for option, waits := range map[string]bool{``: true, `,"idle_timeout_ms":5000`: false} {
 		f := newStore(t, 2, "l")
-		now := f.stopClock()
-		s := f.pipeline("p", counting(`"size_ms":60000,"ts_field":"ts"`), "l")
-		for p := range 2 {
-			f.produceTo("l", p, timed(startMs-200+100*p, startMs-100+100*p)...)
-		}
-		for p, lines := range c.ahead {
-			f.produceTo("l", p, lines...)
-		}
-		for range 3 {
+		f.stopClock()
+		s := f.pipeline("p", counting(`"size_ms":1000,"ts_field":"ts"`+option), "l")
+		f.produceTo("l", 0, timed(1e6, 1e6+1)...)
+		for i := range 100 {
+			f.produceTo("l", 1, timed(1000*i, 1000*i+1)...)
 			s.drain()
-			*now += trustPauseMsMin
-			s.age(time.Minute)
+			s.age(time.Second)
 		}
-		if len(s.rows) != c.rows || s.counts.Late != 0 {
-			t.Errorf("%s: %d rows, %d late; it waits for %s", name, len(s.rows), s.counts.Late, s.waits())
+		if (s.counts.Late == 0) != waits || strings.Contains(s.waits(), `partition 1 of "l"`) != waits {
+			t.Errorf("%s: %+v; it waits for %s", option, s.counts, s.waits())
 		}
+	}
+}
+
+// The importer of the other side may start later, and bring older times. An inner join gains no row from going on.
+func TestAnInnerJoinWaitsForASideWithoutMessages(t *testing.T) {
+	f := newStore(t, 1, "l", "r")
+	now := f.stopClock()
+	s := f.pipeline("p", strings.Replace(joining(`"size_ms":1000`), "left\"}", "inner\"}", 1), "l", "r")
+	for i := range 10 {
+		f.produceTo("l", 0, timed(i, i+1)...)
+		*now += 5000
+		s.drain()
+	}
+	for i := range 10 {
+		f.produceRecord("r", record.Record{
+			TimeMs: startMs + 5000*uint64(i), Stamps: record.OwnStamps, Value: []byte(timed(i, i+1)[0]),
+		})
+	}
+	if s.drain(); len(s.rows) != 10 {
+		t.Errorf("%d rows, %+v", len(s.rows), s.counts)
 	}
 }
 
@@ -262,9 +329,8 @@ func TestAnEmptySideWaitsForItsImport(t *testing.T) {
 	f.stopClock()
 	s := f.pipeline("p", joining(`"size_ms":1000`), "l", "r")
 	for _, topic := range []string{"l", "r"} {
-		f.topic(topic).Partition(0).NoteStamps(engine.OwnStamps)
 		for ms := uint64(10_000); ms < 100_000; ms += 10_000 {
-			f.produceRecord(topic, record.Record{TimeMs: ms, Value: []byte(`{"id":1}`)})
+			f.produceRecord(topic, record.Record{TimeMs: ms, Stamps: record.OwnStamps, Value: []byte(`{"id":1}`)})
 		}
 		s.drain()
 	}
@@ -273,40 +339,22 @@ func TestAnEmptySideWaitsForItsImport(t *testing.T) {
 	}
 }
 
-// Steps of the old format do not say whose timestamps the messages had, so the last message must.
-func TestAnImportGoesOnAfterAnUpgrade(t *testing.T) {
-	for timeMs, rows := range map[uint64]int{1000: 0, startMs: 1} {
-		f := newStore(t, 1, "l")
-		now := f.stopClock()
-		s := f.pipeline("p", counting(`"size_ms":1000`), "l")
-		f.produceRecord("l", record.Record{TimeMs: timeMs, Value: []byte(`{}`)})
-		s.commitOldStep([]engine.PipelinePage{{To: 1}}, nil)
-		s.restart()
-		*now += 3600e3
-		s.age(time.Hour)
-		s.drain()
-		if len(s.rows) != rows {
-			t.Errorf("a message of %d: %q", timeMs, s.rows)
-		}
+// However near its time is to its arrival, and however long the pipeline waits.
+func TestAMessageOfAnOlderReleaseIsNotTakenForTheServers(t *testing.T) {
+	f := newStore(t, 1, "l")
+	now := f.stopClock()
+	s := f.pipeline("p", counting(`"size_ms":1000`), "l")
+	f.stamps = 0
+	f.produceTo("l", 0, `{}`)
+	*now += 3600e3
+	s.age(time.Hour)
+	if s.drain(); s.rows != nil || !strings.Contains(s.waits(), "who stamped") {
+		t.Errorf("%q; it waits for %s", s.rows, s.waits())
 	}
-}
-
-// A simulation writes one partition and then the other, and is believed only in the middle of the second.
-func TestBelievingATimeAheadForgetsNoneBeforeIt(t *testing.T) {
-	f := newStore(t, 2, "l")
-	f.stopClock()
-	s := f.pipeline("p", counting(`"size_ms":100,"ts_field":"ts"`), "l")
-	s.age(time.Minute)
-	f.produceTo("l", 0, append(timed(startMs-20, startMs), timed(startMs+1000, startMs+1001)...)...)
-	for from := startMs + 1; from < startMs+500; from += 100 {
-		s.neverIdle()
-		f.produceTo("l", 1, timed(from, from+100)...)
-		s.drain()
-	}
-	s.restart()
-	s.age(time.Minute)
-	s.drain()
-	if len(s.rows) != 7 || s.counts.Late != 0 {
-		t.Errorf("%d rows, %d late; it waits for %s", len(s.rows), s.counts.Late, s.waits())
+	f.stamps = record.ServerStamps
+	f.produceTo("l", 0, `{}`)
+	*now += 2000
+	if s.drain(); len(s.rows) != 2 {
+		t.Errorf("%q; it waits for %s", s.rows, s.waits())
 	}
 }

@@ -93,6 +93,11 @@ func ReadNames(text []byte) (outputs, reads []string, ok bool) {
 	return p.Outputs(), reads, reads != nil
 }
 
+// MustKeep reports whether the request or the statement insists on keeping the open windows.
+func (p *Plan) MustKeep(openWindows string) bool {
+	return openWindows == "keep" || (p.statement != nil && p.statement.KeepWindows)
+}
+
 // Respells reports whether the plan's statement is that of a pipeline's text in another spelling, and all else equal.
 func (p *Plan) Respells(text []byte) bool {
 	var old Definition
@@ -171,6 +176,14 @@ func (p *Plan) Remembers() bool {
 	return p.join != nil || p.query.Window != nil
 }
 
+// hasWindows reports whether the pipeline aggregates.
+func (p *Plan) hasWindows() bool {
+	if s := p.statement; s != nil {
+		return s.Select.Window != nil
+	}
+	return p.query != nil && len(p.query.Aggregate.Measures) > 0
+}
+
 // Keyless reports whether no row can have a key.
 func (p *Plan) Keyless() bool {
 	if p.statement != nil {
@@ -205,28 +218,33 @@ func keepsStart(s, old *query.Source) bool {
 	return reflect.ValueOf(start(s)).IsZero() || reflect.DeepEqual(start(s), start(old))
 }
 
-// CanKeep refuses a plan in which the open windows of old would mean something else. It compiles both.
-func (p *Plan) CanKeep(env *Env, old *Plan) error {
+// Keeps reports whether the open windows of old mean the same in the plan. If not, they are rebuilt from the log, but
+// only if mayRebuild, and if the same rows are due: others might be missing or repeated. It compiles both plans.
+func (p *Plan) Keeps(env *Env, old *Plan, mayRebuild bool) (bool, error) {
 	if !old.Remembers() {
-		return nil
+		return true, nil
 	}
 	op, err := p.operator(env.schemaByID)
 	if err != nil {
-		return err
+		return false, err
 	}
 	before, err := old.operator(env.schemaByID)
 	if err == nil {
-		err = op.CanAdopt(before)
-	}
-	if err == nil {
-		return nil
+		if err = op.CanAdopt(before); err == nil {
+			return true, nil
+		}
+		now, was := query.AsWindowed(op), query.AsWindowed(before)
+		if mayRebuild && now != nil && was != nil && now.Timing() == was.Timing() {
+			return false, nil
+		}
 	}
 	how := `set open_windows to "discard" (--discard-windows)`
 	if p.statement != nil {
 		how = "add WITH (open_windows = 'discard') after INTO and its topic"
 	}
-	return problem.PipelineConflict.With(
-		"the open windows cannot be kept: %v; to drop them without writing their rows, %s", err, how)
+	return false, problem.PipelineConflict.With(
+		"the open windows cannot be kept: %v; to drop them, and have those of the new definition built from the log, %s",
+		err, how)
 }
 
 // operator makes what runs it.

@@ -228,6 +228,7 @@ type pageMessage struct {
 	offset, timeMs, frameMs  uint64
 	key, value, headers, end int
 	hasKey, null             bool
+	stamps                   record.Stamps
 	absent                   bool // key and value were left out
 }
 
@@ -281,7 +282,8 @@ func (p *scanPage) add(at *extent, sec *record.Section, most, mostBytes int) boo
 			p.record.Headers = nil
 		}
 		p.append(at.next, &p.record)
-		p.messages[len(p.messages)-1].frameMs = sec.FrameMs
+		m := &p.messages[len(p.messages)-1]
+		m.frameMs, m.stamps = sec.FrameMs, sec.Stamps()
 		at.next++
 		if len(p.messages) >= most || len(p.bytes) >= mostBytes {
 			at.markIn(sec, &it)

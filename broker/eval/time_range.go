@@ -16,8 +16,7 @@ import (
 // wrong times in an import.
 //
 // That misses a message which was stored even later, so an exact range has no such end. The rest of the partition is
-// passed over by its timestamps, without copying or decoding a message. A partition's Stamps cannot spare that: they
-// know only what this process has appended.
+// passed over by its timestamps, without copying or decoding a message.
 type timeRange struct{ fromMs, toMs uint64 }
 
 var allTimes = timeRange{0, math.MaxUint64}

@@ -159,6 +159,7 @@ func (b *Batch) AppendRecord(s Stream, offset uint64, r *Record) {
 	b.buf = r.appendTo(b.buf)
 	b.next = offset + 1
 	h := b.buf[b.open:]
+	h[5] |= uint8(r.Stamps)
 	if r.HasIdem {
 		h[5] |= FlagSectionIdem
 	}

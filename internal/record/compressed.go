@@ -25,6 +25,7 @@ type Compressed struct {
 	Codec    uint8
 	BaseMs   uint64 // from which the times in Data count
 	NewestMs uint64
+	Stamps   Stamps // for the section's flags
 
 	RecordBytes  int // that the records take in a plain section, without Idem
 	PayloadBytes int // of their keys and values
@@ -109,7 +110,7 @@ func (b *Batch) AppendCompressed(s Stream, offset uint64, c *Compressed) {
 	b.saved += c.RecordBytes + len(c.Idem) - c.Size()
 	h := b.buf[at:]
 	binary.LittleEndian.PutUint32(h, uint32(len(h)))
-	h[5] = FlagSectionCompressed
+	h[5] = FlagSectionCompressed | uint8(c.Stamps)
 	if len(c.Idem) > 0 {
 		h[5] |= FlagSectionIdem
 	}

@@ -22,10 +22,11 @@ type Record struct {
 	TimeMs  uint64 // event time, Unix milliseconds
 	HasKey  bool
 	HasIdem bool
-	Null    bool // there is no value; Value is empty
-	IsDelay bool // DeliverAtMs was given as a delay, which counts from TimeMs
-	Letter  bool // see FlagLetter
-	IsCall  bool // see FlagCall; only with HasIdem
+	Null    bool   // there is no value; Value is empty
+	IsDelay bool   // DeliverAtMs was given as a delay, which counts from TimeMs
+	Letter  bool   // see FlagLetter
+	IsCall  bool   // see FlagCall; only with HasIdem
+	Stamps  Stamps // for its section's flags; decoding clears it
 	Key     []byte
 	Idem    []byte
 	Headers []byte // encoded by AppendHeader
@@ -157,7 +158,7 @@ func (r *Record) decode(b []byte) (size int, ok bool) {
 	if size > len(b) || key > size || headers > size || RecordHeaderBytes+idem+key+headers > size {
 		return 0, false
 	}
-	r.TimeMs = le.Uint64(b[8:])
+	r.TimeMs, r.Stamps = le.Uint64(b[8:]), 0
 	r.HasKey = b[4]&FlagKey != 0
 	r.HasIdem = b[4]&FlagIdem != 0
 	r.IsCall = b[4]&(FlagIdem|FlagCall) == FlagIdem|FlagCall

@@ -72,6 +72,19 @@ const FlagSectionDelay uint8 = 1 << 2
 // FlagSectionCompressed marks a records section whose body is a Compressed. The log's reader expands it.
 const FlagSectionCompressed uint8 = 1 << 3
 
+// Stamps are the flags of a records section that say who gave its records their times. A section may have both. It has
+// neither if a release before 0.9.0 wrote it, if it holds a pipeline's rows, or if it comes from the tier store.
+type Stamps uint8
+
+// Who may stamp a message.
+const (
+	ServerStamps Stamps = 1 << 4
+	OwnStamps    Stamps = 1 << 5 // the producer, or whoever stamped the message that was copied
+)
+
+// Stamps says who gave the section's records their times.
+func (s *Section) Stamps() Stamps { return Stamps(s.Flags) & (ServerStamps | OwnStamps) }
+
 // Stream names a partition by numbers: the log knows no topic names.
 type Stream struct{ Topic, Partition uint32 }
 

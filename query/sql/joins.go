@@ -191,6 +191,7 @@ func (b *binder) joinInterval(j *query.IntervalJoin, on []*query.Expr) {
 		b.fail(at, "the interval of this join is empty: write the earlier bound first")
 	default:
 		j.SizeMs = best.sizeMs()
+		j.Sides[0].BoundMs, j.Sides[1].BoundMs = max(best.maxMs, 0), max(-best.leastMs, 0)
 		for side, time := range best.times {
 			if !isMeta(time, side, query.MetaTime) {
 				j.Sides[side].Time = time

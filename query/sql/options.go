@@ -91,6 +91,7 @@ func (b *binder) pipeline(s *statementSyntax, st *Statement) {
 	b.checkContinuous()
 	plan := b.plan
 	plan.PerWindow = plan.Window != nil
+	plan.TimeOptions.ShiftMs = shiftMs(plan.WindowTime)
 	eventTime := func(o option, leastMs int64) int64 {
 		if plan.Window == nil && plan.Join == nil {
 			b.fail(o.at, "%s applies only to a pipeline with a window, or with a join within a time interval", o.text)
@@ -111,11 +112,23 @@ func (b *binder) pipeline(s *statementSyntax, st *Statement) {
 		},
 		"open_windows": func(o option) {
 			st.DiscardWindows = b.choice(o, "keep", "discard") == "discard"
+			st.KeepWindows = !st.DiscardWindows
 			if !st.Replace {
 				b.fail(o.at, "open_windows applies only to CREATE OR REPLACE PIPELINE")
 			}
 		},
 	})
+}
+
+// shiftMs is the interval that a time adds to another, as for the days of a time zone. e may be nil.
+func shiftMs(e *query.Expr) int64 {
+	for i := 0; e != nil && e.Op == "+" && i < len(e.Args); i++ {
+		if v := e.Args[i].Value; v.Kind() == query.Duration {
+			ms, _ := v.DurationMs()
+			return min(max(ms, 0), query.WindowMsMax)
+		}
+	}
+	return 0
 }
 
 // checkContinuous refuses a query whose rows would have to be changed after they are written.

@@ -1,0 +1,95 @@
+package eval
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"ayder/internal/codec"
+	"ayder/internal/record"
+	"ayder/query"
+)
+
+// A step and a save say what the executor knows besides the operator's state: who stamps the sources' messages, and in
+// the rare case that there is more, notes. docs/FORMAT.md specifies both.
+
+// stampsShift turns record.Stamps into the two lowest bits.
+const stampsShift = 4
+
+// appendNotes appends that to a record, and marks its first byte if there are notes. Only a save has the first skipped
+// messages, since a replay finds the later ones again.
+func (r *Executor) appendNotes(b []byte, save bool) []byte {
+	sources, latest := r.sources[:len(r.pipe.Spec().Inputs)], r.latest()
+	noted := r.windows != nil && max(r.wholeFromMs, r.writtenMs) != noTime
+	for i := range sources {
+		s := &sources[i]
+		b = append(b, byte(s.stamps>>stampsShift), 0, 0)
+		noted = noted || s.reachedMs > latest[i] || len(s.ahead) > 0 || s.leadMs > pipeLeadMsMin ||
+			(save && r.firstSkipped[i].Reason != "")
+	}
+	if !noted || !r.env.Upgraded() {
+		return b
+	}
+	b[0] |= recordNoted
+	b = binary.AppendVarint(binary.AppendVarint(b, r.wholeFromMs), r.writtenMs)
+	for i := range sources {
+		s := &sources[i]
+		b = binary.AppendVarint(binary.AppendVarint(b, s.reachedMs), s.leadMs)
+		b = binary.AppendUvarint(b, uint64(len(s.ahead)))
+		for _, ms := range s.ahead {
+			b = binary.AppendVarint(b, ms)
+		}
+		if save {
+			b = appendSkip(b, &r.firstSkipped[i])
+		}
+	}
+	return b
+}
+
+func appendSkip(b []byte, s *query.Skip) []byte {
+	for _, text := range [...]string{s.Reason, s.Topic} {
+		b = append(binary.AppendUvarint(b, uint64(len(text))), text...)
+	}
+	return binary.AppendUvarint(binary.AppendUvarint(b, uint64(s.Partition)), s.Offset)
+}
+
+// readNotes reads what appendNotes has added to a record of that kind.
+func (r *Executor) readNotes(d *codec.Reader, kind byte) {
+	sources := r.sources[:len(r.pipe.Spec().Inputs)]
+	r.wholeFromMs, r.writtenMs = noTime, noTime
+	for i := range sources {
+		sources[i].readStamps(d)
+	}
+	if kind&recordNoted == 0 {
+		return
+	}
+	r.wholeFromMs, r.writtenMs = d.Varint(), d.Varint()
+	for i := range sources {
+		s := &sources[i]
+		s.reachedMs, s.leadMs = d.Varint(), d.Varint()
+		for range min(d.Uvarint(), pipeAheadTimesMax) {
+			s.ahead = append(s.ahead, d.Varint())
+		}
+		d.Require(slices.IsSorted(s.ahead))
+		if kind&^recordNoted == recordSave {
+			r.firstSkipped[i] = query.Skip{
+				Reason: string(d.Prefixed()), Topic: string(d.Prefixed()),
+				Partition: uint32(d.Uvarint()), Offset: d.Uvarint(),
+			}
+		}
+	}
+}
+
+// readStamps also passes over the counts of punctual messages that 0.8.0 kept, and takes its times ahead.
+func (s *sourceTime) readStamps(d *codec.Reader) {
+	s.stamps, s.reachedMs, s.ahead = 0, noTime, nil
+	s.noteStamps(record.Stamps(d.Uint8() & 3 << stampsShift))
+	if d.Uvarint() > 0 {
+		d.Varint()
+		d.Varint()
+	}
+	if d.Uvarint() > 0 {
+		if first, highest := d.Varint(), d.Varint(); first != noTime {
+			s.ahead = []int64{first, highest}
+		}
+	}
+}

@@ -1,0 +1,199 @@
+package eval
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"ayder/engine"
+	"ayder/query"
+)
+
+// A pipeline may have a watermark but lack messages of the windows that are open there: after a replacement that could
+// not keep them, and after start = 'latest'. It then runs once more over those messages, up to its positions and its
+// watermark, and writes nothing meanwhile. A save logs the result, so a restart before that begins again.
+
+// rebuild is one that is in progress.
+type rebuild struct {
+	untilMs     [engine.PipelineInputsMax]int64 // the event time that each source gets; may be noTime
+	latestMs    [engine.PipelineInputsMax]int64 // that it had; lower if a replacement allows more lateness
+	wholeFromMs int64
+	incomplete  bool // messages of the open windows are gone
+}
+
+// pastUnread is wholeFromMs until the rebuild.
+const pastUnread = math.MaxInt64
+
+var errRebuildEnded = errors.New("the pipeline has changed while it rebuilt its open windows")
+
+func (r *Executor) rebuildIsDue() bool {
+	if r.wholeFromMs != pastUnread || r.windows == nil {
+		return false
+	}
+	if r.grouped {
+		return r.watermark() != nil
+	}
+	latest := r.latest() // a join's next message may already have a partner
+	return max(latest[0], latest[1]) != noTime
+}
+
+// startsAtLatest reports whether the pipeline was created with start = 'latest'.
+func (r *Executor) startsAtLatest(source int) bool {
+	plan, err := ReadPlan(firstText(r.pipe.Spec()))
+	return err == nil && plan.Sources()[source].Start == "latest"
+}
+
+func (r *Executor) beginRebuild() error {
+	v, watermarks := &rebuild{latestMs: r.latest(), wholeFromMs: noTime}, r.watermarks()
+	lowestMs := int64(math.MaxInt64)
+	for i, ms := range watermarks {
+		if v.untilMs[i] = ms; ms != noTime {
+			v.untilMs[i], lowestMs = ms+r.windows.LatenessMs(), min(lowestMs, ms)
+		}
+	}
+	d, err := r.compile(r.revision, r.text)
+	if err != nil {
+		return err
+	}
+	r.use(d)
+	r.upgrade()
+	r.rebuild = v
+	fromMs, all := r.windows.NeedsFrom(lowestMs)
+	for i := range r.pipe.Spec().Inputs {
+		s := &r.sources[i]
+		s.previewed, s.promisedMs, s.limitMs = true, v.untilMs[i], v.untilMs[i]
+		beforeStart := r.startsAtLatest(i)
+		for _, c := range s.cursors {
+			if err := r.stepBack(s, c, fromMs, all, beforeStart); err != nil {
+				return err
+			}
+		}
+	}
+	v.incomplete = v.wholeFromMs > fromMs && (all || v.wholeFromMs > lowestMs)
+	r.dropPages()
+	return nil
+}
+
+// stepBack moves c to the first message that may have an event time from fromMs on, and its end to where it was. A
+// message is not ahead of its arrival by more than the lead that the source has shown.
+func (r *Executor) stepBack(s *pipeSource, c *pipeCursor, fromMs int64, all, beforeStart bool) error {
+	v, floor, first := r.rebuild, c.partition.Floor(), uint64(0)
+	if !beforeStart {
+		first = r.pipe.Position(&engine.PipelineProgress{}, c.source, c.topic, c.stream.Partition)
+	}
+	sinceMs := uint64(max(fromMs, 0))
+	if s.clock != nil {
+		sinceMs = uint64(max(fromMs-max(s.leadMs, r.allowedLeadMs())-pipeLeadMsMin, 0))
+	}
+	stored := c.between(min(max(first, floor), c.read), c.read, false)
+	search := scan{Input: new(Input), engine: r.env.Engine, reader: r.reader, proceed: func() error { return nil }}
+	from, err := search.seek(stored, sinceMs, func(_, timeMs, storedMs uint64) bool {
+		return timeMs >= sinceMs || (s.clock != nil && storedMs >= sinceMs)
+	})
+	if err != nil {
+		return err
+	}
+	if !all && from > stored.next {
+		v.wholeFromMs = max(v.wholeFromMs, fromMs)
+	}
+	if first < stored.next {
+		goneMs, err := r.deletedBefore(s, c, stored)
+		if err != nil {
+			return err
+		}
+		if goneMs > fromMs {
+			v.wholeFromMs = max(v.wholeFromMs, goneMs)
+		}
+	}
+	c.end, c.from, c.read = c.read, from, from
+	return nil
+}
+
+// deletedBefore is an event time that the deleted messages of a partition were before: they are not newer than the
+// first that is stored, and if only their age has deleted them, not newer than retention allows.
+func (r *Executor) deletedBefore(s *pipeSource, c *pipeCursor, stored *extent) (int64, error) {
+	ms := int64(r.clockMs) + s.leadMs
+	if t := r.env.Engine.TopicByID(c.stream.Topic); t != nil {
+		p := r.env.Engine.Retention(t, c.stream.Partition)
+		if p.TTLMs > 0 && (p.MaxBytes == 0 || c.partition.Stats().Bytes < p.MaxBytes/2) {
+			ms -= int64(p.TTLMs)
+		}
+	}
+	oldest := mergeCursor{extent: stored}
+	times, err := (&pager{fill: r.fill, clock: s.clock, most: 1, bytes: 1}).nextTimes(&oldest)
+	if len(times) > 0 && times[0] != noTime {
+		ms = min(ms, times[0])
+	}
+	return ms + 1, err
+}
+
+// rebuildSome does a step's worth of the rebuild. Nothing of it is logged or counted.
+func (r *Executor) rebuildSome() error {
+	if p := r.env.Engine.PipelineByID(r.pipe.ID()); p != r.pipe {
+		return errRebuildEnded
+	}
+	if err := r.mustLeave(); err != nil {
+		return err
+	}
+	counts, first := r.counts, r.firstSkipped
+	defer func() {
+		r.counts, r.firstSkipped, r.found = counts, first, nil
+		for len(r.touched) > 0 {
+			_, lost := r.takePages()
+			r.lostInReplay += lost
+		}
+		r.begin()
+		r.waitsFor = timeWait{kind: waitRebuild}
+	}()
+	if r.pending() {
+		return r.flush()
+	}
+	if ready, err := r.prepare(); !ready {
+		return err
+	}
+	if err := r.readWithTables(); err != nil || r.entry.count > 0 {
+		return err
+	}
+	return r.endRebuild()
+}
+
+// endRebuild is for when all messages were read, and all rows that are due were passed over.
+func (r *Executor) endRebuild() error {
+	v := r.rebuild
+	for i := range r.pipe.Spec().Inputs {
+		if r.latest()[i] < v.untilMs[i] {
+			return r.advance(i, v.untilMs[i])
+		}
+	}
+	for i := range r.pipe.Spec().Inputs {
+		if v.latestMs[i] < v.untilMs[i] { // or less lateness would move the watermark later on
+			r.windows.StartAt(i, v.latestMs[i])
+		}
+	}
+	if v.incomplete {
+		r.lostInReplay++
+		r.env.Logger.Warn("pipeline cannot rebuild its open windows, because their messages were deleted",
+			"pipeline", r.pipe.Spec().Name)
+	}
+	r.wholeFromMs, r.rebuild = v.wholeFromMs, nil
+	r.mustSave = true
+	r.dropPages()
+	return nil
+}
+
+// partWarning says which rows are withheld.
+func (r *Executor) partWarning() []string {
+	if r.windows == nil || r.wholeFromMs == noTime || r.wholeFromMs == pastUnread || r.lost == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("rows that need messages from before %s are not written, and count as lost: "+
+		"those messages could not be read again", time.UnixMilli(r.wholeFromMs).UTC().Format(timeLayout))}
+}
+
+const timeLayout = "2006-01-02T15:04:05.000Z"
+
+// isPart reports whether a row may lack messages that a rebuild did not find.
+func (r *Executor) isPart(row *query.Row) bool {
+	return r.windows != nil && row.SinceMs < r.wholeFromMs
+}

@@ -1,0 +1,98 @@
+package query
+
+// In a pipeline, a message of an outer side has a deadline: its time plus its side's bound. When the watermark passes
+// that, a message without a partner gets its row. It stays in the buffer as long as any other, so that a message which
+// comes out of order is late only if it would have been its partner.
+//
+// The buffer's heap has such a message twice in a row, first for its deadline.
+
+// hasDeadlines reports whether some rows come with the watermark.
+func (j *Join) hasDeadlines() bool {
+	return j.outer[leftSide] || j.outer[rightSide] || (j.program != nil && j.program.Grouped)
+}
+
+// waitMs is how far the watermark passes a message of a side before it can have no further row.
+func (j *joiner) waitMs(side uint8) int64 {
+	if j.deadlines || !j.hasDeadlines() {
+		return j.boundMs[side]
+	}
+	return 2 * j.sizeMs
+}
+
+func (j *joiner) awaitsDeadline(e *joinEntry) bool {
+	return j.deadlines && j.outer[e.side] && !e.settled
+}
+
+// dueMs is the horizon after which e is looked at next.
+func (j *joiner) dueMs(e *joinEntry) int64 {
+	if j.awaitsDeadline(e) {
+		return e.timeMs + j.boundMs[e.side] - j.sizeMs
+	}
+	return e.timeMs + j.sizeMs
+}
+
+// settle deals with the first of the heap, whose deadline has passed. False: emit had no space.
+func (j *joiner) settle(slot int32) bool {
+	e := j.buf.entries.at(slot)
+	if !e.matched && (!j.once || j.nearest(slot) == none) {
+		if !j.emitUnmatched(e, j.buf.key(slot), j.buf.shown(slot)) {
+			return false
+		}
+		j.buf.match(e)
+		e.reported = true
+	}
+	e.settled = true
+	j.buf.pop()
+	j.buf.push(joinDue{j.dueMs(e), slot})
+	return true
+}
+
+// missesDeadline reports whether e would be the partner of a message that has its row without one.
+func (j *joiner) missesDeadline(e *joinEntry, r *sideReader) bool {
+	if !j.deadlines || !j.outer[1-e.side] || e.timeMs >= j.horizon+j.sizeMs {
+		return false
+	}
+	g := j.buf.find(j.buf.hash(r.key), r.key)
+	if g == none {
+		return false
+	}
+	shown := r.render(j.missingEmpty)
+	for slot := j.buf.from(g, 1-e.side, e.timeMs-j.sizeMs); slot != none; slot = j.buf.after(slot) {
+		switch o := j.buf.entries.at(slot); {
+		case o.timeMs > e.timeMs+j.sizeMs:
+			return false
+		case o.reported && (j.accepts == nil || j.accepts(j.pairOf(e, shown, slot))):
+			return true
+		}
+	}
+	return false
+}
+
+// reschedule orders the heap by the deadlines of the present definition. Messages that were put off keep their place.
+func (j *joiner) reschedule() {
+	n := j.buf.due.len
+	j.buf.due.len = 0
+	for i := range n { // push writes over what was looked at
+		d := *j.buf.due.at(i)
+		if e := j.buf.entries.at(d.slot); !j.buf.hasLeft(d) && d.dueMs <= e.timeMs+j.sizeMs {
+			d.dueMs = j.dueMs(e)
+		}
+		j.buf.push(d)
+	}
+}
+
+// Upgrade implements Windowed.
+func (o *joinOperator) Upgrade() bool {
+	if o.deadlines || !o.hasDeadlines() {
+		return false
+	}
+	o.deadlines = true
+	o.reschedule()
+	return true
+}
+
+// Upgrade implements Windowed.
+func (o *selectJoinOperator) Upgrade() bool {
+	sessions := o.rest.groups != nil && o.rest.Upgrade()
+	return o.joinOperator.Upgrade() || sessions
+}
