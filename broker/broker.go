@@ -108,7 +108,8 @@ func New(o Options) *Broker {
 		Memory: o.Memory, StateMemory: eval.NewStateMemory(o.PipelineBytes), KeepCompressed: KeepCompressed,
 		BufferMemory: eval.NewStateMemory(int64(o.Memory.Share(pipelineBuffersBytesMax))),
 		Patiently:    Patiently, Chains: &eval.Chains{Wake: b.wakePipeline},
-		Upgraded: func() bool { return b.Require(raftlog.VersionDeadlines) == nil },
+		MayReadSchema: b.creatorMayReadSchema,
+		Upgraded:      func() bool { return b.Require(raftlog.VersionDeadlines) == nil },
 	}
 	b.rocketBytesMax = o.Engine.Config().RocketBytesMax + int64(o.Memory.Share(rocketOverdraftBytes))
 	n := cmp.Or(o.QueryWorkers, QueryWorkersFor(runtime.GOMAXPROCS(0)))

@@ -89,7 +89,9 @@ func samePattern(a, b engine.PipelineInput) bool { return a.Pattern.Equal(b.Patt
 // planPipeline checks a definition by itself. The spec has no topics yet.
 func (c *Call) planPipeline(name string, d eval.Definition) (plan *eval.Plan, _ *engine.PipelineSpec, _ error) {
 	err := c.broker.pipelineWorkers.Do(c.ctx, c.Scope, func(*eval.Worker) (err error) {
-		plan, err = eval.NewPlan(&c.broker.env, d)
+		plan, err = eval.NewPlan(&c.broker.env, d, func(s *engine.Schema) error {
+			return c.checkSchema(s, c.broker.formOf)
+		})
 		return err
 	})
 	if err != nil {

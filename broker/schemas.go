@@ -44,11 +44,11 @@ func (r *Request) checkSchema(s *engine.Schema, formOf formFunc) error {
 		"register it under the subject TOPIC-value, or grant read for its subject", s.ID)
 }
 
-// CreatorMayReadSchema reports whether a schema exists, and a pipeline's creator could fetch it now. The verdict
+// creatorMayReadSchema reports whether a schema exists, and a pipeline's creator could fetch it now. The verdict
 // changes with the tokens and the subjects. It walks all subjects and may compile schemas, so no loop may ask.
-func (b *Broker) CreatorMayReadSchema(c Creator, id uint32) bool {
+func (b *Broker) creatorMayReadSchema(c engine.PipelineCreator, id uint32) bool {
 	s := b.Engine().SchemaByID(id)
-	return s != nil && c.could(b.Engine(), b.successors(), auth.Any, func(r *Request) bool {
+	return s != nil && Creator(c).could(b.Engine(), b.successors(), auth.Any, func(r *Request) bool {
 		return r.checkSchema(s, b.formOf) == nil
 	})
 }

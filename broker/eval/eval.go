@@ -31,6 +31,8 @@ type Env struct {
 	Upgraded        func() bool   // every node can read the journals of this release
 	Produced        func() uint64 // how many messages producers have brought
 
+	// MayReadSchema is slow.
+	MayReadSchema func(_ engine.PipelineCreator, id uint32) bool
 	// KeepCompressed returns a Reader whose Read may leave those sections compressed for which keep returns true.
 	KeepCompressed func(r Reader, keep func(record.Section) bool) Reader
 	// Patiently returns a Reader that waits out a short failure of the tier store, while patient returns true.

@@ -8,7 +8,6 @@ import (
 	"ayder/engine"
 	"ayder/netpoll"
 	"ayder/query"
-	"ayder/query/schema"
 )
 
 // Executor is a pipeline's query, state and read positions. It works in bounded pieces, and belongs to a worker during
@@ -45,9 +44,9 @@ type Executor struct {
 	inputs
 	draft
 	tableWork
-	schemas      uint32 // how many its formats may know
-	resting      bool   // it has not looked for new messages, because of scanAfter
-	retryAt      int64  // when to try again without new messages; 0: there is no need
+	schemaView
+	resting      bool  // it has not looked for new messages, because of scanAfter
+	retryAt      int64 // when to try again without new messages; 0: there is no need
 	waitsFor     timeWait
 	usedBytes    int   // of the messages read, the rows made and the state freed since the last release
 	releaseAfter int64 // the earliest time for the next
@@ -190,7 +189,8 @@ func (r *Executor) work(w *Worker) (result Result) {
 		return Result{Letters: r.takeLetters(), More: true}
 	}
 	if r.rebuild != nil {
-		return Result{Err: r.rebuildSome(), More: true}
+		err := r.giveUpRebuild(r.rebuildSome())
+		return Result{Err: err, More: err == nil}
 	}
 	wasPreparing := r.preparing()
 	step, err := r.next()
@@ -222,7 +222,7 @@ func (r *Executor) compile(revision uint32, text []byte) (d definition, _ error)
 	if err != nil {
 		return d, failPipe("its definition can no longer be read: %v", err)
 	}
-	r.schemas = 1<<32 - 1
+	r.schemas, r.refused = anySchema, nil
 	d = definition{revision: revision, text: text, remembers: p.Remembers(), grouped: p.hasWindows()}
 	if d.op, d.tables, err = p.operatorWithTables(r.schema); err != nil {
 		return d, failPipe("it no longer compiles: %v", err)
@@ -262,14 +262,6 @@ func (r *Executor) upgrade() {
 	if r.windows != nil && r.env.Upgraded() && r.windows.Upgrade() {
 		r.mustSave = true
 	}
-}
-
-// schema finds a schema among those that were registered when the step's messages were read.
-func (r *Executor) schema(id uint32) (schema.Schema, bool) {
-	if id > r.schemas {
-		return schema.Schema{}, false
-	}
-	return r.env.schemaByID(id)
 }
 
 // follow applies changes to the pipeline's specification. It comes after the look for new messages, so that none that

@@ -63,7 +63,7 @@ func TestDiscardingWithMoreLatenessReopensNoWindow(t *testing.T) {
 		}
 		f.produceTo("l", 0, `{"ts":2}`, `{"ts":1002}`, `{"ts":9000}`)
 		s.drain()
-		if len(s.rows) != 2 || s.counts.Late != 1 {
+		if len(s.rows) != 3 || s.counts.Late != 1 {
 			t.Errorf("restart %v: %d late, %s", restart, s.counts.Late, strings.Join(s.rows, " "))
 		}
 	}

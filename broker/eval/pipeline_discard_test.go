@@ -47,7 +47,7 @@ func TestDiscardedWindowsLeaveTheLastDeadLetters(t *testing.T) {
 	s.letters = nil
 	f.produceTo("l", 0, timed(5000, 5001)...)
 	s.drain()
-	if len(unwritten) != 1 || !slices.Equal(s.letters, unwritten) || s.rows != nil {
+	if len(unwritten) != 1 || !slices.Equal(s.letters, unwritten) || len(s.rows) != 1 {
 		t.Errorf("the dead letters are %q, want %q; the rows are %q", s.letters, unwritten, s.rows)
 	}
 }
@@ -141,8 +141,10 @@ func TestDiscardingPassesADamagedSegment(t *testing.T) {
 		s.update(engine.PipelineUpdate{Text: spec.Text, Discard: true, DeadLetters: spec.DeadLetters})
 		s.restart()
 		f.produceTo("l", 0, `{"ts":1}`, `{"ts":2e6}`)
-		if err := s.run().Err; err != nil || len(s.rows) != 1 {
-			t.Errorf("in the journal: %v; %d rows, %v", inJournal, len(s.rows), err)
+		// Without the damaged message the window may be a part, so it is reported instead of written.
+		rows := map[bool]int{true: 101}[inJournal]
+		if err := s.run().Err; err != nil || len(s.rows) != rows || (s.lost == 0) != inJournal {
+			t.Errorf("in the journal: %v; %d rows, %d lost, %v", inJournal, len(s.rows), s.lost, err)
 		}
 	}
 }

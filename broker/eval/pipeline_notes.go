@@ -16,10 +16,10 @@ import (
 const stampsShift = 4
 
 // appendNotes appends that to a record, and marks its first byte if there are notes. Only a save has the first skipped
-// messages, since a replay finds the later ones again.
+// messages, since a replay finds the later ones again, and only a step has the refused schemas.
 func (r *Executor) appendNotes(b []byte, save bool) []byte {
 	sources, latest := r.sources[:len(r.pipe.Spec().Inputs)], r.latest()
-	noted := r.windows != nil && max(r.wholeFromMs, r.writtenMs) != noTime
+	noted := (r.windows != nil && max(r.wholeFromMs, r.writtenMs) != noTime) || (!save && r.refused != nil)
 	for i := range sources {
 		s := &sources[i]
 		b = append(b, byte(s.stamps>>stampsShift), 0, 0)
@@ -31,6 +31,12 @@ func (r *Executor) appendNotes(b []byte, save bool) []byte {
 	}
 	b[0] |= recordNoted
 	b = binary.AppendVarint(binary.AppendVarint(b, r.wholeFromMs), r.writtenMs)
+	if !save {
+		b = binary.AppendUvarint(b, uint64(len(r.refused)))
+		for _, id := range r.refused {
+			b = binary.AppendUvarint(b, uint64(id))
+		}
+	}
 	for i := range sources {
 		s := &sources[i]
 		b = binary.AppendVarint(binary.AppendVarint(b, s.reachedMs), s.leadMs)
@@ -56,6 +62,7 @@ func appendSkip(b []byte, s *query.Skip) []byte {
 func (r *Executor) readNotes(d *codec.Reader, kind byte) {
 	sources := r.sources[:len(r.pipe.Spec().Inputs)]
 	r.wholeFromMs, r.writtenMs = noTime, noTime
+	r.refused = nil
 	for i := range sources {
 		sources[i].readStamps(d)
 	}
@@ -63,6 +70,12 @@ func (r *Executor) readNotes(d *codec.Reader, kind byte) {
 		return
 	}
 	r.wholeFromMs, r.writtenMs = d.Varint(), d.Varint()
+	save := kind&^recordNoted == recordSave
+	if !save {
+		for range min(d.Uvarint(), uint64(d.Len())) {
+			r.refused = append(r.refused, uint32(d.Uvarint()))
+		}
+	}
 	for i := range sources {
 		s := &sources[i]
 		s.reachedMs, s.leadMs = d.Varint(), d.Varint()
@@ -70,7 +83,7 @@ func (r *Executor) readNotes(d *codec.Reader, kind byte) {
 			s.ahead = append(s.ahead, d.Varint())
 		}
 		d.Require(slices.IsSorted(s.ahead))
-		if kind&^recordNoted == recordSave {
+		if save {
 			r.firstSkipped[i] = query.Skip{
 				Reason: string(d.Prefixed()), Topic: string(d.Prefixed()),
 				Partition: uint32(d.Uvarint()), Offset: d.Uvarint(),

@@ -133,12 +133,21 @@ func TestStepsOfOlderReleasesAreReplayed(t *testing.T) {
 				}
 				o.step(rng, now, topics, state)
 			}
+			// The state has counted a message as late only if it missed all its hopping windows.
+			for o.restart(); o.recovery != nil; {
+				testkit.Must(t, o.once().Err)
+			}
+			partlyLate := o.model.(query.Counted).Counts().Late - o.counts.Late
+			if kind != "hopping" && partlyLate > 0 {
+				t.Fatalf("seed %d of %s: %d late messages are not counted", seed, text, partlyLate)
+			}
+			query.AsWindowed(o.model).Upgrade()
 			o.goOn(topics)
 			if len(o.want) == 0 || !slices.Equal(o.rows, o.want) {
 				t.Fatalf("seed %d of %s:\n%q\nwant\n%q", seed, text, o.rows, o.want)
 			}
 			want := o.model.(query.Counted).Counts()
-			if o.counts.Scanned != want.Scanned || o.counts.Late != want.Late {
+			if o.counts.Scanned != want.Scanned || o.counts.Late+partlyLate != want.Late {
 				t.Fatalf("seed %d of %s: %+v, want %+v", seed, text, o.counts, want)
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/query"
 )
@@ -52,21 +53,16 @@ func (r *Executor) beginRebuild() error {
 			v.untilMs[i], lowestMs = ms+r.windows.LatenessMs(), min(lowestMs, ms)
 		}
 	}
-	d, err := r.compile(r.revision, r.text)
-	if err != nil {
+	if err := r.startOver(v); err != nil {
 		return err
 	}
-	r.use(d)
-	r.upgrade()
-	r.rebuild = v
+	r.schemas = uint32(len(r.env.Engine.Schemas()))
 	fromMs, all := r.windows.NeedsFrom(lowestMs)
 	for i := range r.pipe.Spec().Inputs {
-		s := &r.sources[i]
-		s.previewed, s.promisedMs, s.limitMs = true, v.untilMs[i], v.untilMs[i]
-		beforeStart := r.startsAtLatest(i)
+		s, beforeStart := &r.sources[i], r.startsAtLatest(i)
 		for _, c := range s.cursors {
 			if err := r.stepBack(s, c, fromMs, all, beforeStart); err != nil {
-				return err
+				return r.giveUpRebuild(err)
 			}
 		}
 	}
@@ -75,8 +71,40 @@ func (r *Executor) beginRebuild() error {
 	return nil
 }
 
-// stepBack moves c to the first message that may have an event time from fromMs on, and its end to where it was. A
-// message is not ahead of its arrival by more than the lead that the source has shown.
+// startOver gives a rebuild an empty state, and nothing to read yet.
+func (r *Executor) startOver(v *rebuild) error {
+	d, err := r.compile(r.revision, r.text)
+	if err != nil {
+		return err
+	}
+	for i := range r.pipe.Spec().Inputs {
+		s := &r.sources[i]
+		s.previewed, s.promisedMs, s.limitMs = true, v.untilMs[i], v.untilMs[i]
+		for _, c := range s.cursors {
+			if r.rebuild == nil {
+				c.end = c.read
+			}
+			c.from, c.read = c.end, c.end
+		}
+	}
+	r.use(d)
+	r.upgrade()
+	r.rebuild, r.previewing = v, false
+	return nil
+}
+
+// giveUpRebuild goes on without the open windows if err is damage, which waiting does not heal.
+func (r *Executor) giveUpRebuild(err error) error {
+	if !errors.Is(err, problem.Damaged) {
+		return err
+	}
+	v := r.rebuild
+	v.wholeFromMs, v.incomplete = max(v.untilMs[0], v.untilMs[1])+1, true
+	return r.startOver(v)
+}
+
+// stepBack moves c to the first message that may have an event time from fromMs on. A message is not ahead of its
+// arrival by more than the lead that the source has shown.
 func (r *Executor) stepBack(s *pipeSource, c *pipeCursor, fromMs int64, all, beforeStart bool) error {
 	v, floor, first := r.rebuild, c.partition.Floor(), uint64(0)
 	if !beforeStart {
@@ -106,7 +134,7 @@ func (r *Executor) stepBack(s *pipeSource, c *pipeCursor, fromMs int64, all, bef
 			v.wholeFromMs = max(v.wholeFromMs, goneMs)
 		}
 	}
-	c.end, c.from, c.read = c.read, from, from
+	c.from, c.read = from, from
 	return nil
 }
 
@@ -173,7 +201,7 @@ func (r *Executor) endRebuild() error {
 	}
 	if v.incomplete {
 		r.lostInReplay++
-		r.env.Logger.Warn("pipeline cannot rebuild its open windows, because their messages were deleted",
+		r.env.Logger.Warn("pipeline cannot rebuild its open windows, because their messages are gone",
 			"pipeline", r.pipe.Spec().Name)
 	}
 	r.wholeFromMs, r.rebuild = v.wholeFromMs, nil

@@ -180,25 +180,32 @@ func TestAReplayMakesTheLastDeadLettersAgain(t *testing.T) {
 	}
 }
 
-func TestAFailedPipelineSkipsAMessage(t *testing.T) {
+func TestAMessageWithTooManyPartnersIsSkipped(t *testing.T) {
 	f := newStore(t, 1, "l", "r")
+	f.env.StepBytesMax = 16 << 20
 	s := f.pipeline("p", `"join":{"left":{"topic":"l"},"right":{"topic":"r"},
 		"on":{"left_key":"id","right_key":"id"},"window":{"size_ms":1000,"ts_field":"ts"}}`, "l", "r")
 	f.produceTo("l", 0, slices.Repeat([]string{`{"id":1,"ts":1}`}, 100)...)
 	f.produceTo("r", 0, `{"id":0,"ts":1}`)
 	s.drain()
 	f.produceTo("r", 0, fmt.Sprintf(`{"id":1,"ts":2,"pad":%q}`, strings.Repeat("x", 100_000)), `{"id":1,"ts":3}`)
-	failure, failed := errors.AsType[*Failure](s.run().Err)
-	if !failed || failure.Message == nil {
-		t.Fatal(failure)
+	s.drain()
+	s.restart()
+	s.drain()
+	small := slices.DeleteFunc(s.rows, func(row string) bool { return len(row) > 1000 })
+	if why := s.firstSkipped[1].Reason; len(small) != 100 || s.counts.Skipped != 1 || !strings.Contains(why, "so many") {
+		t.Errorf("%d rows, %+v, %s", len(small), s.counts, why)
 	}
-	s.restart()
-	s.Skip = []MessageID{*failure.Message}
+}
+
+func TestAMessageIsSkippedByHand(t *testing.T) {
+	f := newStore(t, 1, "l")
+	s := f.pipeline("p", countByID, "l")
+	f.produceTo("l", 0, append(timed(0, 3), `{"ts":2e6}`)...)
+	s.Skip = []MessageID{{offset: 1}}
 	s.drain()
-	s.restart()
-	s.drain()
-	if len(s.rows) != 100 || s.counts.Skipped != 1 {
-		t.Errorf("%d rows, %+v", len(s.rows), s.counts)
+	if len(s.rows) != 2 || s.counts.Skipped != 1 {
+		t.Errorf("%q, %+v", s.rows, s.counts)
 	}
 }
 

@@ -43,6 +43,7 @@ func (r *Executor) begin() {
 	if cap(r.arena) > pipeArenaKept {
 		r.arena = nil
 	}
+	r.refused = nil
 	r.draft = draft{
 		arena: r.arena[:0], rows: r.rows[:0], rowsMax: min(pipeRowsBytes, r.frameBytes()/8),
 		entry: journalEntry{actions: r.entry.actions[:0]}, needsKeys: r.env.Engine.Compacted(r.pipe.Spec().Into),
@@ -95,6 +96,7 @@ func (r *Executor) next() (*Step, error) {
 
 // prepare does a part of what comes between a scan and reading its messages, and reports whether that is all.
 func (r *Executor) prepare() (ready bool, err error) {
+	r.schemas = uint32(len(r.env.Engine.Schemas()))
 	if ready, err = r.preview(); !ready {
 		return false, err
 	}
@@ -123,7 +125,6 @@ func (r *Executor) mustLeave() error {
 
 // read takes messages and moves time, until the step is full or neither is possible.
 func (r *Executor) read() error {
-	r.schemas = uint32(len(r.env.Engine.Schemas()))
 	r.waitsFor = timeWait{}
 	if err := r.queueUnread(); err != nil {
 		return err

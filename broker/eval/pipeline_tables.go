@@ -105,7 +105,6 @@ func keepTables(tables, old []pipeTable) {
 // loadTables does a step's worth of reading the tables, and reports whether they have all that their topics had after
 // the last scan. Their goals stay until then, so a table that keeps changing cannot starve the messages.
 func (r *Executor) loadTables() (ready bool, err error) {
-	r.schemas = uint32(len(r.env.Engine.Schemas()))
 	for i := range r.tables {
 		t := &r.tables[i]
 		topic, err := findTable(r.env.Engine, t.name)

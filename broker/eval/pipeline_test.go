@@ -36,6 +36,7 @@ func newStore(t *testing.T, partitions uint32, topics ...string) *store {
 		Stamp: clock, VisibleBeforeMs: func() uint64 { return clock() + 1 },
 		StateMemory: NewStateMemory(0), BufferMemory: NewStateMemory(0),
 		Chains: &Chains{Wake: func(uint32) {}}, Upgraded: func() bool { return true },
+		MayReadSchema: func(engine.PipelineCreator, uint32) bool { return true },
 	}}
 	f.env.Now = func() uint64 { return f.env.Stamp() + f.agedMs }
 	for _, name := range append(topics, "out") {

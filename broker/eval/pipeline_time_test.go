@@ -176,6 +176,7 @@ func TestATimeAheadCountsWhenTheClockReachesIt(t *testing.T) {
 				t.Errorf("%s, %d: %+v, %q", option, i, r, s.rows)
 			}
 			s.restart()
+			s.run()
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"ayder/broker/problem"
+	"ayder/engine"
 	"ayder/query"
 	"ayder/query/schema"
 	"ayder/query/sql"
@@ -48,8 +49,8 @@ type Plan struct {
 	statement *Statement
 }
 
-// NewPlan checks a definition by compiling it, which may take long.
-func NewPlan(env *Env, d Definition) (*Plan, error) {
+// NewPlan checks a definition by compiling it, which may take long. checkSchema refuses one that it may not name.
+func NewPlan(env *Env, d Definition, checkSchema func(*engine.Schema) error) (*Plan, error) {
 	p := &Plan{Definition: d}
 	if err := p.parse(); err != nil {
 		return nil, err
@@ -61,6 +62,16 @@ func NewPlan(env *Env, d Definition) (*Plan, error) {
 			return nil, problem.BadQuery.With(endless, "to_offset")
 		case s.ToTsMs != nil:
 			return nil, problem.BadQuery.With(endless, "to_ts_ms")
+		}
+	}
+	for _, s := range p.Reads() {
+		if s.Decode == nil || s.Decode.SchemaID == nil {
+			continue
+		}
+		if named := env.Engine.SchemaByID(*s.Decode.SchemaID); named != nil {
+			if err := checkSchema(named); err != nil {
+				return nil, err
+			}
 		}
 	}
 	_, err := p.operator(env.schemaByID)

@@ -138,13 +138,17 @@ func TestQueriesDecodeOnlyWithSchemasThatTheTokenMayRead(t *testing.T) {
 			}
 			status := map[bool]int{true: 200, false: 403}[c.reads[i]]
 			reader.expect(status, selectAll+fmt.Sprintf(` WITH (format = 'avro', schema_id = %d)"}`, i+1))
-			creator := broker.Creator{Token: c.token}
-			if s.Broker().CreatorMayReadSchema(creator, uint32(i+1)) != c.reads[i] {
-				t.Errorf("%s as a creator, field %s", c.token, field)
-			}
 		}
 	}
 	as("other").expectText(200, `POST /broker/sql {"sql":"SELECT * FROM \"other.t\""}`, "no access to schema 1")
+
+	const create = `POST /broker/sql {"sql":"CREATE PIPELINE \"hr.p\" INTO \"hr.rows\" AS SELECT * FROM \"hr.pay\"`
+	as("hr").expect(403, create+` WITH (format = 'avro', schema_id = 2)"}`)
+	as("hr").expect(201, create+`"}`)
+	testkit.Until(t, func() bool {
+		return strings.Contains(as("hr").expect(200, "GET /broker/pipelines/hr.p"), `"rows":1,"lost":0,"revision":0,"scanned":2`)
+	})
+	as("hr").expectText(200, "GET /broker/consume/hr.rows/g/0", "salary")
 }
 
 // Such an id is in no subject.
