@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"ayder/broker"
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 func TestATenantReadsOnlyTheSchemasOfItsTopics(t *testing.T) {
@@ -145,7 +145,7 @@ func TestQueriesDecodeOnlyWithSchemasThatTheTokenMayRead(t *testing.T) {
 	const create = `POST /broker/sql {"sql":"CREATE PIPELINE \"hr.p\" INTO \"hr.rows\" AS SELECT * FROM \"hr.pay\"`
 	as("hr").expect(403, create+` WITH (format = 'avro', schema_id = 2)"}`)
 	as("hr").expect(201, create+`"}`)
-	testkit.Until(t, func() bool {
+	testkit.Eventually(t, "one row of two messages", func() bool {
 		return strings.Contains(as("hr").expect(200, "GET /broker/pipelines/hr.p"), `"rows":1,"lost":0,"revision":0,"scanned":2`)
 	})
 	as("hr").expectText(200, "GET /broker/consume/hr.rows/g/0", "salary")
