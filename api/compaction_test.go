@@ -148,7 +148,8 @@ func TestAPipelineWritesOnlyRowsWithKeysToACompactedTopic(t *testing.T) {
 	f.expect(200, "POST", "/broker/topics/in/produce?key=k", "{}")
 	waitFor(t, "the row with a key", func() bool { return len(f.values("t", 0)) == 1 })
 	f.expect(200, "POST", "/broker/topics/in/produce", "{}")
-	waitFor(t, "the reason", func() bool { return strings.Contains(fmt.Sprint(f.describePipeline("p")), "has no key") })
-	f.expect(200, "POST", compactT, `{"compact":false}`)
-	waitFor(t, "the row without one", func() bool { return len(f.values("t", 0)) == 2 })
+	f.expect(200, "POST", "/broker/topics/in/produce?key=l", "{}")
+	if m := f.caughtUp("p"); m["rows"] != 2.0 || m["skipped"] != 1.0 || !strings.Contains(fmt.Sprint(m), "has no key") {
+		t.Error(m)
+	}
 }

@@ -128,40 +128,37 @@ func TestJoinPagesOverPartitions(t *testing.T) {
 
 // Each message is read before the next one comes, so only the clock can tell which is wrong.
 func TestPipelinesOutliveAWrongClock(t *testing.T) {
-	for _, from := range []int{0, 4e12} { // a stream that is all in the future is not wrong
-		f := newFixture(t, "auto")
-		f.topicsOf(1, "l", "r")
-		f.pipeline("counts", countByTs, "counts")
-		f.pipeline("pairs", `"join":{`+joinByTs+`}`, "pairs")
-		for i, line := range timed(from, from+100, 10) {
-			if i == 0 || i == 5 {
-				f.produceTo("l", 0, year9999)
-				f.caughtUp("counts")
-			}
-			f.produceTo("l", 0, line)
-			f.produceTo("r", 0, line)
-			f.wantRows("pairs", i+1)
+	f := newFixture(t, "auto")
+	f.topicsOf(1, "l", "r")
+	f.pipeline("counts", countByTs, "counts")
+	f.pipeline("pairs", `"join":{`+joinByTs+`}`, "pairs")
+	for i, line := range timed(0, 100, 10) {
+		if i == 0 || i == 5 {
+			f.produceTo("l", 0, year9999)
+			f.caughtUp("counts")
 		}
-		f.wantRows("counts", 9)
+		f.produceTo("l", 0, line)
+		f.produceTo("r", 0, line)
+		f.wantRows("pairs", i+1)
 	}
+	f.wantRows("counts", 9)
 }
 
-// Local times without a zone may be hours ahead. Neither an old history nor skipped messages keep them from counting.
-func TestPipelineComesToBelieveFutureTimes(t *testing.T) {
-	present := int(time.Now().UnixMilli())
-	for name, c := range map[string]struct {
-		first   int
-		between []string
-	}{"history": {0, nil}, "skipped": {present, []string{`{}`}}} {
-		f := newFixture(t, "auto")
-		f.topicsOf(1, "l")
-		lines := timed(c.first, c.first+1, 1)
-		for _, line := range timed(present+9*3600e3, present+9*3600e3+300, 10) {
-			lines = append(append(lines, line), c.between...)
-		}
-		f.produceTo("l", 0, lines...)
-		f.pipeline(name, countByTs, "counts")
-		f.wantRows(name, 30)
+// Local times without a zone may be hours ahead. They close windows only with max_ahead, and the pipeline says so.
+func TestTimesAheadNeedMaxAhead(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.topicsOf(1, "l", "r")
+	ahead := int(time.Now().UnixMilli()) + 9*3600e3
+	f.produceTo("l", 0, timed(ahead, ahead+300, 10)...)
+	f.produceTo("r", 0, timed(ahead, ahead+300, 10)...)
+	f.pipeline("waits", countByTs, "waits")
+	f.pipeline("counts", strings.Replace(countByTs, `"ts"`, `"ts","max_ahead_ms":36000000`, 1), "counts")
+	f.pipeline("pairs", `"join":{`+joinByTs+`}`, "pairs")
+	f.wantRows("waits", 0)
+	f.wantRows("counts", 29)
+	f.wantRows("pairs", 30)
+	if text := fmt.Sprint(f.describePipeline("waits")); !strings.Contains(text, "window.max_ahead_ms") {
+		t.Error(text)
 	}
 }
 

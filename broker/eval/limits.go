@@ -64,6 +64,7 @@ const (
 	pipeStepRows     = 4 * pipeStepMessages // rows, likewise
 	pipeMessageRows  = 8 << 20              // bytes of rows that may come of one message
 	pipeTableBytes   = 2 * pipeStepBytes    // of a table or a preview, as pages, that are read in the time of a step
+	pipeNotesBytes   = 2 << 10              // of a step's head and notes, about
 	pipePageEncoded  = 32                   // bytes of a page in a step, at most
 
 	pipeArenaKept    = 4 << 20              // memory for rows that a pipeline at work keeps

@@ -3,7 +3,6 @@ package eval
 import (
 	"bytes"
 	"errors"
-	"fmt"
 
 	"ayder/internal/record"
 	"ayder/query"
@@ -20,7 +19,7 @@ const pipeRowBytes = 48
 
 // Why a row is not written.
 var (
-	errRowsTooLarge = fmt.Errorf("its rows exceed %d bytes", pipeMessageRows)
+	errRowsTooLarge = errors.New("its rows are too large to be written")
 	errRowTooLarge  = errors.New("a row is too large to be written")
 	errRowKeyless   = errors.New("a row has no key, or one of over 64 KiB, and the output topic is compacted")
 )
@@ -35,14 +34,17 @@ func (r *Executor) takeRow(row query.Row) {
 		r.recovery.rowsLeft--
 	}
 	size := len(row.Key) + len(row.JSON) + record.RecordHeaderBytes
+	for i := 0; r.windows == nil && i < len(r.message.Headers); i++ {
+		size += record.HeaderPrefixBytes + len(r.message.Headers[i].Name) + len(r.message.Headers[i].Value)
+	}
 	hasKey := row.Key != nil && len(row.Key) <= record.KeyBytesMax
 	switch {
 	case int64(row.TimeMs) < r.writtenMs && r.paced != nil && row.SinceMs != query.Pair:
 	case r.isPart(&row):
 		r.withheld++
-	case row.TooLarge || size > r.frameBytes():
+	case row.TooLarge:
 		r.dropRow(&row, errRowTooLarge)
-	case size > r.rowBytesLeft:
+	case size > r.rowBytesLeft || size > r.rowSpace():
 		r.dropRow(&row, errRowsTooLarge)
 	case r.needsKeys && !hasKey:
 		r.dropRow(&row, errRowKeyless)
@@ -52,6 +54,17 @@ func (r *Executor) takeRow(row query.Row) {
 		r.rowBytesLeft -= size
 		r.keepRow(&row, hasKey)
 	}
+}
+
+func (r *Executor) rowsBytes() int { return len(r.arena) + len(r.rows)*record.RecordHeaderBytes }
+
+// rowSpace is what the batch has left for rows, beside the step's record.
+func (r *Executor) rowSpace() int {
+	journal := pipeNotesBytes + (len(r.touched)+1)*pipePageEncoded + len(r.entry.actions)
+	if r.tables != nil {
+		journal += min(r.foundBytes(), r.pieceBytes())
+	}
+	return r.env.StepBytesMax - journal - r.rowsBytes()
 }
 
 func (r *Executor) keepRow(row *query.Row, hasKey bool) {

@@ -80,7 +80,8 @@ func (r *Executor) pieceBytes() int {
 // savesAtOnce reports whether the state is small and due, and so goes into the step that was just made. It does not if
 // a replay may have to make the step's dead letters again.
 func (r *Executor) savesAtOnce() bool {
-	return !r.pending() && r.letters == nil && r.stateBytes() <= r.pieceBytes() && r.saveDue()
+	return !r.pending() && r.letters == nil && r.stateBytes() <= r.pieceBytes() && r.rowsBytes() <= r.frameBytes()/2 &&
+		r.saveDue()
 }
 
 // addJournal adds what a replay needs to s: what the step did, or a piece of the state.

@@ -153,7 +153,7 @@ func (r *Executor) full() bool {
 	if r.recovery != nil {
 		return r.recovery.rowsLeft <= 0
 	}
-	return len(r.arena)+len(r.rows)*record.RecordHeaderBytes+r.lettersBytes >= r.rowsMax
+	return r.rowsBytes()+r.lettersBytes >= r.rowsMax
 }
 
 // pending reports whether closed windows have rows that are in no step yet.
@@ -168,6 +168,10 @@ func (r *Executor) take(c *pipeCursor) error {
 		}
 	}
 	there, err := s.get(&c.mergeCursor, c.i, &r.message)
+	if there && len(r.rows) > 0 && len(r.message.Key)+len(r.message.Value) > r.frameBytes()/4 {
+		r.rowsMax = 0 // its row may need a whole batch, so the step ends here
+		return nil
+	}
 	if there {
 		err = r.feed(c, offset)
 	}

@@ -1,11 +1,9 @@
 package eval
 
 import (
-	"fmt"
 	"math"
 	"math/bits"
 	"slices"
-	"time"
 
 	"ayder/engine"
 	"ayder/internal/record"
@@ -274,77 +272,4 @@ func (r *Executor) timeWhenIdle(s *pipeSource, needMs int64) (ms, waitMs int64) 
 		ms = max(ms, latest[1-s.index])
 	}
 	return ms, waitMs
-}
-
-// timeWait is what a pipeline waits for before it reads on or gives its next row.
-type timeWait struct {
-	kind  waitKind
-	input string
-	ms    int64 // or the partition
-	sql   bool  // the pipeline is written in SQL
-}
-
-type waitKind uint8
-
-const (
-	waitNothing waitKind = iota
-	waitPartition
-	waitTime
-	waitMessage
-	waitStamps
-	waitOtherSide
-	waitTable
-	waitWriter
-	waitRebuild
-)
-
-func (r *Executor) describeWait(s *pipeSource, needMs int64, blocks, timeMoves bool) timeWait {
-	w := timeWait{waitMessage, r.inputName(s), needMs, r.sql}
-	switch {
-	case s.writers != nil && (s.limitMs < needMs || r.writersLag(s)):
-		w.kind, w.input = waitWriter, s.slowestWriter
-	case timeMoves:
-		w.kind = waitTime
-	case blocks:
-		w.kind = waitOtherSide
-	case s.written && s.writers == nil && s.clock == nil && s.stamps == 0:
-		w.kind = waitStamps
-	}
-	return w
-}
-
-func (r *Executor) inputName(s *pipeSource) string {
-	if p := r.pipe.Spec().Inputs[s.index].Pattern; p != nil {
-		return p.Glob
-	}
-	return s.cursors[0].name
-}
-
-// String is empty if it waits only for more messages.
-func (w timeWait) String() string {
-	at := time.UnixMilli(w.ms).UTC().Format(timeLayout)
-	advice := "set window.idle_timeout_ms to go on without"
-	if w.sql {
-		advice = "give the pipeline WITH (idle_timeout = INTERVAL '1 minute') to go on without"
-	}
-	switch w.kind {
-	case waitPartition:
-		return fmt.Sprintf("partition %d of %q, which is behind; %s it", w.ms, w.input, advice)
-	case waitTable:
-		return fmt.Sprintf("table %q to be loaded", w.input)
-	case waitTime:
-		return fmt.Sprintf("the time of %q to reach %s", w.input, at)
-	case waitMessage:
-		return fmt.Sprintf("a message in %q with a time of %s or later; %s one", w.input, at, advice)
-	case waitStamps:
-		return fmt.Sprintf("a message in %q, since the log does not say who stamped the last one; %s one", w.input, advice)
-	case waitOtherSide:
-		return fmt.Sprintf("a message in %q with a time of %s or later, before it reads more of the other side; %s one",
-			w.input, at, advice)
-	case waitWriter:
-		return fmt.Sprintf("pipeline %q, which may still write earlier rows to its input", w.input)
-	case waitRebuild:
-		return "its open windows to be rebuilt from the log"
-	}
-	return ""
 }

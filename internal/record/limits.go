@@ -6,7 +6,7 @@ const (
 	SectionHeaderBytes = 32
 	RecordHeaderBytes  = 24
 	DelayBytes         = 8 // a record's time of delivery, if it has one
-	headerPrefixBytes  = 6
+	HeaderPrefixBytes  = 6
 	align              = 8
 )
 

@@ -189,11 +189,11 @@ func AppendHeader(b, name, value []byte) []byte {
 
 // NextHeader splits the first header off an encoded list; ok is false at its end or where it is malformed.
 func NextHeader(b []byte) (name, value, rest []byte, ok bool) {
-	if len(b) < headerPrefixBytes {
+	if len(b) < HeaderPrefixBytes {
 		return nil, nil, nil, false
 	}
 	n, v := int(binary.LittleEndian.Uint16(b)), int(binary.LittleEndian.Uint32(b[2:]))
-	b = b[headerPrefixBytes:]
+	b = b[HeaderPrefixBytes:]
 	if n > len(b) || v > len(b)-n {
 		return nil, nil, nil, false
 	}

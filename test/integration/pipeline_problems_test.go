@@ -114,7 +114,7 @@ func TestAPausedPipelineIsAProblemOnlyIfItLosesMessages(t *testing.T) {
 	c.awaitText("GET /metrics", `ayder_pipeline_lost_messages_total{pipeline="p"} 2`)
 }
 
-func TestTheAdviceForAFailedPipelineWorks(t *testing.T) {
+func TestAMessageWhoseRowsAreTooLargeStopsNothing(t *testing.T) {
 	s, c := startForPipelines(t, "left", "right")
 	const p = " /broker/pipelines/p"
 	large := fmt.Sprintf(`{"k":1,"text":%q}`, strings.Repeat("x", 1<<19))
@@ -128,11 +128,25 @@ func TestTheAdviceForAFailedPipelineWorks(t *testing.T) {
 	c.expect(200, `POST /broker/topics/right/produce?ts_ms=6 {"k":2}`)
 	c.expect(201, `POST /broker/pipelines {"name":"p","into":"out","join":{"left":{"topic":"left"},`+
 		`"right":{"topic":"right"},"on":{"left_key":"k","right_key":"k"}}}`)
+	awaitProblems(t, s.Addr, "pipeline_loss single the pipeline p has skipped messages that it could not use: 1 in all")
+	c.awaitText("GET"+p, `"state":"running"`, `"skipped":1`, `"lag":0`)
+}
+
+// The message that closes a window fails the pipeline, if the window's rows are too large to be sorted.
+func TestTheAdviceForAFailedPipelineWorks(t *testing.T) {
+	s, c := startForPipelines(t, "left")
+	const p = " /broker/pipelines/p"
+	for i := range 20 {
+		c.expect(200, fmt.Sprintf(`POST /broker/topics/left/produce?ts_ms=1 {"k":%d}`, i))
+	}
+	c.expect(200, `POST /broker/topics/left/produce?ts_ms=5000 {"k":0}`)
+	c.expect(201, `POST /broker/sql CREATE PIPELINE p INTO out AS SELECT lpad(k::VARCHAR, 2000000, 'x') AS s FROM "left" `+
+		`GROUP BY k, TUMBLE(_time, INTERVAL '1 second') ORDER BY count(*)`)
 	awaitProblems(t, s.Addr, "pipeline single the pipeline p has failed: ")
 	c.awaitText("GET /admin/problems", "ayder pipeline resume p --skip-message")
 	c.awaitText("GET"+p, `"can_skip":true`)
 	c.expect(200, "POST"+p+`/resume {"skip_message":true}`)
-	c.awaitText("GET"+p, `"state":"running"`, `"skipped":1`, `"rows":1`)
+	c.awaitText("GET"+p, `"state":"running"`, `"skipped":1`)
 }
 
 func TestAPipelineIsAProblemBeforeAndWhileItLacksMemory(t *testing.T) {

@@ -119,11 +119,13 @@ func TestAPipelineThatIsHeldUpIsAProblem(t *testing.T) {
 	s := servertest.Start(t, servertest.Options{})
 	c := s.Connect(t)
 	c.MustDo(t, "POST", "/broker/topics", `{"name":"in"}`)
-	c.MustDo(t, "POST", "/broker/topics", `{"name":"out","compact":true}`)
-	c.MustDo(t, "POST", "/broker/pipelines", `{"name":"copy","query":{"source":{"topic":"in"}},"into":"out"}`)
+	const table = `{"name":"t","compact":true}`
+	c.MustDo(t, "POST", "/broker/topics", table)
+	c.MustDo(t, "POST", "/broker/sql", `CREATE PIPELINE copy INTO out AS SELECT t.a FROM "in" i JOIN TABLE t ON t._key = i.a`)
+	c.MustDo(t, "DELETE", "/broker/topics/t", "")
 	c.MustProduce(t, "in", 0, []byte(`{"a":1}`))
-	awaitProblems(t, s.Addr, "pipeline single the pipeline copy is held up: a row has no key")
-	c.MustDo(t, "POST", "/broker/topics/out/compaction", `{"compact":false}`)
+	awaitProblems(t, s.Addr, `pipeline single the pipeline copy is held up: topic "t"`)
+	c.MustDo(t, "POST", "/broker/topics", table)
 	awaitProblems(t, s.Addr)
 }
 

@@ -146,7 +146,8 @@ func TestQueriesDecodeOnlyWithSchemasThatTheTokenMayRead(t *testing.T) {
 	as("hr").expect(403, create+` WITH (format = 'avro', schema_id = 2)"}`)
 	as("hr").expect(201, create+`"}`)
 	testkit.Eventually(t, "one row of two messages", func() bool {
-		return strings.Contains(as("hr").expect(200, "GET /broker/pipelines/hr.p"), `"rows":1,"lost":0,"revision":0,"scanned":2`)
+		text := as("hr").expect(200, "GET /broker/pipelines/hr.p")
+		return strings.Contains(text, `"rows":1,`) && strings.Contains(text, `"skipped":1,`)
 	})
 	as("hr").expectText(200, "GET /broker/consume/hr.rows/g/0", "salary")
 }

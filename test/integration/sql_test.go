@@ -168,7 +168,9 @@ func TestSQLPipelines(t *testing.T) {
 	a.want(200, "GET /broker/pipelines/p", `"sql":"CREATE `+counts+`"`, `"revision":0`)
 
 	a.want(200, replace+counts+" HAVING n > 0", `"revision":1`)
-	a.want(409, replace+head+"SELECT sum(price) AS n"+window, "pipeline_conflict", "discard")
+	a.want(409, replace+"PIPELINE p INTO totals WITH (open_windows = 'keep') AS SELECT sum(price) AS n"+window,
+		"pipeline_conflict", "discard")
+	a.want(409, replace+strings.Replace(counts, "1 minute", "1 hour", 1), "pipeline_conflict", "discard")
 	a.want(409, replace+"PIPELINE p INTO other AS SELECT * FROM sales", "the output cannot be changed")
 	s.crash()
 	p.addr, a.addr = s.Addr, s.Addr
@@ -205,7 +207,7 @@ func TestARepeatedStatementDiscardsNoWindows(t *testing.T) {
 
 	p.do(`PUT /broker/pipelines/p {"open_windows":"discard","sql":"`+statement+`"}`, `"revision":2`)
 	p.put("sales", `{"at":120000}`+"\n"+`{"at":120000}`+"\n"+`{"at":180000}`)
-	p.awaitRows("SELECT * FROM totals", `{"n":1},{"n":2}`)
+	p.awaitRows("SELECT * FROM totals", `{"n":1},{"n":1},{"n":2}`)
 }
 
 func TestRefusedSQLPipelines(t *testing.T) {

@@ -1,0 +1,52 @@
+package api
+
+import (
+	"cmp"
+	"fmt"
+	"testing"
+
+	"ayder/internal/record"
+)
+
+// A producer's time is never taken for the server's, even if both clocks show the same.
+func TestTheLogSaysWhoStampedAMessage(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.topicsOf(2, "t")
+	now, _ := f.clock().Read()
+	own := fmt.Sprintf(`"ts_ms":%d,`, now.UnixMilli())
+	const event = `{%s"specversion":"1.0","id":"1","source":"s","type":"t"}`
+	const server, producer = record.ServerStamps, record.OwnStamps
+	for _, c := range []struct {
+		path, body, contentType string
+		want                    record.Stamps
+	}{
+		{"topics/t/produce", "x", "", server},
+		{fmt.Sprint("topics/t/produce?ts_ms=", now.UnixMilli()), "x", "", producer},
+		{"topics/t/produce-ndjson", "1\n2\n", "", server},
+		{"topics/t/produce-ndjson?ts_ms=5", "1\n2\n", "", producer},
+		{"topics/t/produce-ndjson?envelope=1", `{"value":"a"}`, "", server},
+		{"topics/t/produce-ndjson?envelope=1", `{` + own + `"value":"a"}` + "\n" + `{"value":"b"}`, "", server | producer},
+		{"topics/t/produce-ndjson?envelope=1&route=key", `{"key":"a","value":"a"}`, "", server},
+		{"topics/t/produce-ndjson?envelope=1&route=key", `{` + own + `"key":"a","value":"a"}`, "", producer},
+		{"topics/t/produce", "[" + fmt.Sprintf(event, "") + "]", "application/cloudevents-batch+json", server},
+		{"topics/t/produce", fmt.Sprintf(event, `"time":"2020-01-01T00:00:00Z",`), "application/cloudevents+json", producer},
+		{"atomic", `{"ops":[{"produce":{"topic":"t","value":"a"}}]}`, "", server},
+		{"atomic", `{"ops":[{"produce":{` + own + `"topic":"t","value":"a"}}]}`, "", producer},
+	} {
+		before := f.frameCount()
+		f.expect(200, "POST", "/broker/"+c.path, c.body, "Content-Type", cmp.Or(c.contentType, "application/json"))
+		var got record.Stamps
+		f.log.Set(func(l *memLog) {
+			for _, b := range l.Frames[before:] {
+				h, _ := record.ReadHeader(b)
+				it := (&record.Frame{Header: h, Payload: b[record.FrameHeaderBytes:]}).Iter()
+				for sec, ok := it.Next(); ok; sec, ok = it.Next() {
+					got |= sec.Stamps()
+				}
+			}
+		})
+		if got != c.want {
+			t.Errorf("%s %s: %d, want %d", c.path, c.body, got, c.want)
+		}
+	}
+}

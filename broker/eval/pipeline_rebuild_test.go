@@ -1,0 +1,169 @@
+package eval
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"ayder/engine"
+	"ayder/internal/record"
+)
+
+func (s *stepper) replaceBy(sql string) {
+	s.update(engine.PipelineUpdate{Text: []byte("{" + statement(sql) + "}"), Discard: true})
+}
+
+// runWithRestarts begins again after each step, and in the middle of the first rebuild.
+func (s *stepper) runWithRestarts() {
+	interrupted := false
+	for r := s.once(); r.More; r = s.once() {
+		if r.Step != nil || (s.rebuild != nil && !interrupted) {
+			interrupted = interrupted || s.rebuild != nil
+			s.restart()
+		}
+	}
+}
+
+// The rows after a replacement are those of a pipeline that has always had the new definition.
+func TestAReplacementRebuildsItsOpenWindows(t *testing.T) {
+	const join = " FROM l LEFT JOIN r ON r.id = l.id + 1 AND r.ts BETWEEN l.ts AND l.ts + INTERVAL '1 second'"
+	for _, from := range []string{
+		"sum(id) AS a FROM l GROUP BY TUMBLE(ts, INTERVAL '5 seconds')",
+		"sum(id) AS a FROM l GROUP BY HOP(ts, INTERVAL '2 seconds', INTERVAL '6 seconds')",
+		"sum(id) AS a FROM l GROUP BY id % 7, SESSION(ts, INTERVAL '100 milliseconds')",
+		"l.id, r.id AS a" + join,
+		"count(r.id) AS a" + join + " GROUP BY TUMBLE(l.ts, INTERVAL '5 seconds')",
+	} {
+		f := newStore(t, 2, "l", "r", "want")
+		now := f.stopClock()
+		topics := []string{"l", "r"}[:1+strings.Count(from, "JOIN")]
+		produce := func(fromMs, toMs int) {
+			for partition := range 2 {
+				for i, topic := range topics {
+					var lines []string
+					for ms := fromMs + partition; ms < toMs; ms += 2 + 4*i {
+						if ms/3000%4 != 3 { // which ends the sessions
+							lines = append(lines, timed(ms, ms+1)...)
+						}
+					}
+					f.produceTo(topic, partition, lines...)
+				}
+			}
+			*now += pipeSilenceMs
+		}
+		extra := "max(l.ts) AS b, "
+		if !strings.Contains(from, "GROUP BY") {
+			extra = "l.extra, "
+		}
+		s, want := f.stage("out", "SELECT "+from, topics...), f.stage("want", "SELECT "+extra+from, topics...)
+		drainAll(s, want)
+		produce(0, 18_500)
+		drainAll(s, want)
+		counts := s.counts
+		s.rows, want.rows = nil, nil
+		s.replaceBy("SELECT " + extra + from)
+		if s.runWithRestarts(); s.rows != nil || s.counts != counts {
+			t.Fatalf("%s: the rebuild has written %d rows, and counted %+v", from, len(s.rows), s.counts)
+		}
+		produce(18_500, 40_000)
+		s.drain()
+		*now += pipeSilenceMs
+		drainAll(s, want)
+		if want.rows == nil || fmt.Sprint(s.rows) != fmt.Sprint(want.rows) || s.lost+s.counts.Late != 0 {
+			t.Errorf("%s: %d lost, %d late\n%.400s\nwant\n%.400s", from, s.lost, s.counts.Late,
+				fmt.Sprint(s.rows), fmt.Sprint(want.rows))
+		}
+	}
+}
+
+const perSecond = "SELECT count(*) AS n FROM l GROUP BY TUMBLE(ts, INTERVAL '1 second')"
+
+func (f *store) startAtLatest(sql string) *stepper {
+	text := statement("CREATE PIPELINE p INTO out WITH (start = 'latest') AS " + sql)
+	in := engine.PipelineInput{Topic: f.topic("l").ID(), All: true, Start: []uint64{f.topic("l").Partition(0).Next()}}
+	return f.pipelineOf(&engine.PipelineSpec{Name: "p", Text: []byte("{" + text + "}"), Inputs: []engine.PipelineInput{in}})
+}
+
+func TestAFirstWindowIsWholeOrReported(t *testing.T) {
+	for _, replaced := range []bool{false, true} {
+		for deleted, want := range map[uint64]string{0: `[{"n":1000} {"n":1000}]`, 900: `[{"n":1000} {"n":1000}]`, 1200: `[{"n":1000}]`} {
+			f := newStore(t, 1, "l")
+			f.produceTo("l", 0, timed(0, 1500)...)
+			var s *stepper
+			if replaced {
+				s = f.stage("out", strings.Replace(perSecond, "count(*)", "sum(id)", 1), "l")
+				s.drain()
+				s.rows = nil
+				s.replaceBy(perSecond)
+			} else {
+				s = f.startAtLatest(perSecond)
+			}
+			if deleted > 0 {
+				f.deleteBefore("l", deleted)
+			}
+			f.produceTo("l", 0, timed(1500, 3001)...)
+			s.runWithRestarts()
+			report, _ := s.Report()
+			if whole := deleted < 1000; fmt.Sprint(s.rows) != want || (s.progress().Lost == 0) != whole ||
+				(report.Counts.Warnings == nil) != whole {
+				t.Errorf("replaced %v, %d deleted: %q, %+v", replaced, deleted, s.rows, report)
+			}
+		}
+	}
+}
+
+// countingReader counts the messages of sections that it is asked for.
+type countingReader struct {
+	Reader
+	messages *int
+}
+
+func (c countingReader) Read(s record.Stream, from, end uint64, block bool, visit func(record.Section) bool) (uint64, error) {
+	return c.Reader.Read(s, from, end, block, func(sec record.Section) bool {
+		*c.messages += int(sec.Count)
+		return visit(sec)
+	})
+}
+
+func TestARebuildReadsOnlyWhatMayBeInItsWindows(t *testing.T) {
+	f := newStore(t, 1, "l")
+	now := f.stopClock()
+	for range 1000 {
+		*now += 10e3
+		f.produceTo("l", 0, timed(int(*now), int(*now)+1)...)
+	}
+	s, read := f.startAtLatest(perSecond), 0
+	s.worker.readers[0] = countingReader{&f.log, &read}
+	for range 2 {
+		f.produceTo("l", 0, timed(int(*now), int(*now)+1)...)
+		s.drain()
+		*now += 1000
+	}
+	if fmt.Sprint(s.rows) != `[{"n":2}]` || read > 30 {
+		t.Errorf("%q after %d messages", s.rows, read)
+	}
+}
+
+func TestAJoinWithALongerIntervalWritesNoWindowAgain(t *testing.T) {
+	const sql = `SELECT epoch_ms(window_start) AS start FROM l JOIN r ON r.id = l.id AND r.ts BETWEEN l.ts AND
+		l.ts + INTERVAL '%d seconds' GROUP BY TUMBLE(l.ts, INTERVAL '10 seconds')`
+	for _, restart := range []bool{false, true} {
+		f := newStore(t, 1, "l", "r")
+		s := f.stage("out", fmt.Sprintf(sql, 1), "l", "r")
+		produce := func(times ...int) {
+			for _, ms := range times {
+				f.produceTo("l", 0, timed(ms, ms+1)...)
+				f.produceTo("r", 0, timed(ms, ms+1)...)
+			}
+			s.drain()
+		}
+		produce(1000, 30_000)
+		if s.replaceBy(fmt.Sprintf(sql, 60)); restart {
+			s.restart()
+		}
+		produce(30_001, 300_000)
+		if fmt.Sprint(s.rows) != `[{"start":0} {"start":30000}]` {
+			t.Errorf("restart %v: %q", restart, s.rows)
+		}
+	}
+}
