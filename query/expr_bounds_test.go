@@ -117,7 +117,7 @@ func TestExpressionsHaveLimitsForEachRow(t *testing.T) {
 			t.Errorf("%.60s: got %.60s, after allocating %d bytes", text, got, made)
 		}
 		r.reset()
-		if r.work() != 0 || cap(r.texts) > exprTextBytesKept {
+		if r.work() != 0 || cap(r.texts) > 2*exprTextBytesMax {
 			t.Errorf("%.60s: %d bytes are kept", text, cap(r.texts))
 		}
 	}

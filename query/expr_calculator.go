@@ -2,6 +2,7 @@ package query
 
 import (
 	"math/big"
+	"slices"
 
 	"ayder/internal/invariant"
 	"ayder/internal/jsonscan"
@@ -13,8 +14,7 @@ const (
 	exprTextBytesMax = rowBytesMax // of the texts that are computed
 	exprWorkMax      = 256 << 20   // bytes that functions look through
 
-	exprTextBytesKept = 64 << 10 // of the buffer for those texts, from one row to the next
-	foldedBytesMax    = 4 << 10  // by which folding may make the constants of an expression longer
+	foldedBytesMax = 4 << 10 // by which folding may make the constants of an expression longer
 )
 
 // Results that all expressions share.
@@ -48,13 +48,20 @@ func newCalculator(values []Value, slot func(leaf *Expr) int, unusable func(oper
 	return &calculator{values: values, slot: slot, unusable: unusable, textsMax: exprTextBytesMax, workMax: exprWorkMax}
 }
 
-// reset begins a row, and frees the computed texts.
+// reset begins a row. The buffer for texts stays, however large: the results of functions point into it until they are
+// called again, so with a new one for each row, each branch of a CASE could hold its own.
 func (c *calculator) reset() {
 	invariant.Spoil(c.texts)
 	c.texts, c.looked = c.texts[:0], 0
-	if cap(c.texts) > exprTextBytesKept {
-		c.texts = nil
+}
+
+// grow makes room for n more bytes in b, which is c.texts with something appended. It doubles, because earlier texts
+// keep the smaller buffers alive, and append would leave five times as much in those.
+func (c *calculator) grow(b []byte, n int) []byte {
+	if n <= cap(b)-len(b) {
+		return b
 	}
+	return slices.Grow(b, max(n, min(2*cap(b), c.textsMax)-len(b)))
 }
 
 // work is the bytes looked through or made since reset.

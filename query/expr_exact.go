@@ -4,7 +4,6 @@ import (
 	"math"
 	"math/big"
 	"math/bits"
-	"slices"
 )
 
 const (
@@ -130,7 +129,7 @@ func (c *calculator) setSmall(v *Value, d smallDecimal) {
 // smallText writes a number that has a fraction, from its last digit to its first.
 func (c *calculator) smallText(d smallDecimal) []byte {
 	const most = len("-9.223372036854775808")
-	c.texts = slices.Grow(c.texts, most)
+	c.texts = c.grow(c.texts, most)
 	text := c.keep(c.texts[:len(c.texts)+most])
 	i, point := most, most-1-d.places
 	for n := uint64(max(d.n, -d.n)); n > 0 || i >= point; {

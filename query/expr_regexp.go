@@ -189,7 +189,7 @@ func (r *replacer) replace(c *calculator, args []Value) Value {
 	}
 	copied := 0
 	for match := r.FindSubmatchIndex(text); match != nil && len(b) <= c.textsMax; {
-		b = append(b, text[copied:match[0]]...)
+		b = append(c.grow(b, match[0]-copied+len(template)), text[copied:match[0]]...)
 		for i := 0; i < len(template) && len(b) <= c.textsMax; i++ {
 			if template[i] != '\\' {
 				b = append(b, template[i])
@@ -199,7 +199,8 @@ func (r *replacer) replace(c *calculator, args []Value) Value {
 			if template[i] == '\\' {
 				b = append(b, '\\')
 			} else {
-				b = append(b, submatch(text, match, int(template[i]-'0'))...)
+				part := submatch(text, match, int(template[i]-'0'))
+				b = append(c.grow(b, len(part)), part...)
 			}
 		}
 		copied = match[1]
@@ -208,7 +209,7 @@ func (r *replacer) replace(c *calculator, args []Value) Value {
 			return unfit
 		}
 	}
-	return c.text(append(b, text[copied:]...))
+	return c.text(append(c.grow(b, len(text)-copied), text[copied:]...))
 }
 
 // next is the match after the given one. An empty match does not count where that one ends.

@@ -31,6 +31,7 @@ func (c *calculator) join(parts []Value, separator *Value) Value {
 	b, before := c.texts, &nullResult
 	for i := 0; i < len(parts) && len(b) <= c.textsMax; i++ {
 		if parts[i].kind > Null {
+			b = c.grow(b, len(before.text)+len(parts[i].text))
 			b = appendAsText(appendAsText(b, before), &parts[i])
 			before = separator
 		}
@@ -80,7 +81,10 @@ func evalContains(c *calculator, args []Value) Value {
 }
 
 func caseMapper(mapping func(rune) rune) evalFunc {
-	return func(c *calculator, args []Value) Value { return c.text(appendMapped(c.texts, args[0].text, mapping)) }
+	return func(c *calculator, args []Value) Value {
+		text := args[0].text
+		return c.text(appendMapped(c.grow(c.texts, len(text)), text, mapping))
+	}
 }
 
 func upperCase(r rune) rune {
@@ -119,9 +123,15 @@ func trimmer(trim func([]byte, func(rune) bool) []byte) evalFunc {
 	}
 }
 
+// characters is utf8.RuneCount without its copy of the text.
 func characters(text []byte) (n int64) {
-	for range string(text) {
-		n++
+	for i := 0; i < len(text); n++ {
+		if text[i] < utf8.RuneSelf {
+			i++
+		} else {
+			_, size := utf8.DecodeRune(text[i:])
+			i += size
+		}
 	}
 	return n
 }
@@ -178,9 +188,9 @@ func evalReplace(c *calculator, args []Value) Value {
 	for found := true; found && len(b) <= c.textsMax; {
 		var before []byte
 		before, text, found = bytes.Cut(text, old)
-		b = append(b, before...)
+		b = append(c.grow(b, len(before)), before...)
 		if found {
-			b = append(b, args[2].text...)
+			b = append(c.grow(b, len(args[2].text)), args[2].text...)
 		}
 	}
 	return c.text(b)
@@ -229,11 +239,12 @@ func padder(left bool) evalFunc {
 		if len(fill) == 0 || n > int64(c.textsMax) {
 			return unfit
 		}
-		b := c.texts
+		each := characters(fill)
+		b := c.grow(c.texts, len(text)+int(min((n/each+1)*int64(len(fill)), int64(c.textsMax))))
 		if !left {
 			b = append(b, text...)
 		}
-		for each := characters(fill); n > 0 && len(b) <= c.textsMax; n -= each {
+		for ; n > 0 && len(b) <= c.textsMax; n -= each {
 			b = append(b, fill[:bytesOfFirst(fill, n)]...)
 		}
 		if left {
@@ -244,7 +255,7 @@ func padder(left bool) evalFunc {
 }
 
 func evalReverse(c *calculator, args []Value) Value {
-	b := c.texts
+	b := c.grow(c.texts, len(args[0].text))
 	for text := args[0].text; len(text) > 0; {
 		_, size := utf8.DecodeLastRune(text)
 		b = append(b, text[len(text)-size:]...)

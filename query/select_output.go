@@ -3,6 +3,7 @@ package query
 import (
 	"bytes"
 	"iter"
+	"slices"
 	"strconv"
 
 	"ayder/internal/codec"
@@ -73,7 +74,15 @@ func (o *projection) appendRow(b []byte) ([]byte, error) {
 		if c := &o.columns[i]; c.label == nil {
 			b = o.appendMembers(b, c)
 		} else {
-			b = appendOnOneLine(append(append(b, ','), c.label...), c.value())
+			v := c.value()
+			if len(v.text) > longTextBytes && v.kind == String {
+				n := quotedBytes(validUTF8(v.text))
+				if len(b)-from+n > rowBytesMax {
+					return b, errRowBytes
+				}
+				b = slices.Grow(b, len(c.label)+n+len(",}"))
+			}
+			b = appendOnOneLine(append(append(b, ','), c.label...), v)
 		}
 		if len(b)-from > rowBytesMax {
 			return b, errRowBytes
@@ -84,6 +93,20 @@ func (o *projection) appendRow(b []byte) ([]byte, error) {
 	}
 	b[from] = '{' // in place of the first comma
 	return append(b, '}'), nil
+}
+
+// longTextBytes is the size from which a text is measured before it is written. Escapes can make it six times as long.
+const longTextBytes = 1 << 20
+
+// quotedBytes is the length of text as a JSON string.
+func quotedBytes(text []byte) int {
+	n := len(`""`)
+	var quoted []byte
+	for part := range slices.Chunk(text, 4<<10) {
+		quoted = jsonscan.AppendString(quoted[:0], part)
+		n += len(quoted) - len(`""`)
+	}
+	return n
 }
 
 func appendOnOneLine(b []byte, v *Value) []byte {

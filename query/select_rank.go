@@ -96,6 +96,9 @@ func (r *ranking) repeats(o *projection) bool {
 
 // add takes the row that was admitted last. row has its key and time, and is copied.
 func (r *ranking) add(o *projection, row Row) (err error) {
+	if r.cutsNext() {
+		return nil
+	}
 	if r.text, err = o.appendRow(r.text[:0]); err != nil {
 		return err
 	}
@@ -107,14 +110,22 @@ func (r *ranking) add(o *projection, row Row) (err error) {
 	return nil
 }
 
-func (r *ranking) keep(row rankedRow) {
+// cutsNext reports whether the result ends before the next row, whatever that is, and notes why.
+func (r *ranking) cutsNext() bool {
 	switch {
 	case r.order != nil:
 	case len(r.rows) >= r.rowsMax:
 		r.cutBy = "rows"
-		return
+		return true
 	case r.bytes > r.bytesMax:
 		r.cutBy = "output"
+		return true
+	}
+	return false
+}
+
+func (r *ranking) keep(row rankedRow) {
+	if r.cutsNext() {
 		return
 	}
 	r.rows = append(r.rows, row)
