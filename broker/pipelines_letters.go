@@ -44,8 +44,11 @@ func (p *pipeline) sendLetters(out *engine.Partition) (done bool) {
 }
 
 func (p *pipeline) onLettersSent(letters *pipelineLetters, err error) {
+	if p.letters != letters { // the next executor makes them again
+		return
+	}
+	p.uncount()
 	switch {
-	case p.letters != letters: // the next executor makes them again
 	case err == nil:
 		p.letters = nil
 		p.state, p.reason = stateRunning, ""

@@ -400,8 +400,11 @@ func (p *pipeline) write() (done bool) {
 		}
 		return false
 	}
-	p.uncount() // its letters wait for another topic
-	return p.letters == nil || p.sendLetters(at)
+	if p.letters != nil {
+		return p.sendLetters(at)
+	}
+	p.uncount()
+	return true
 }
 
 func (p *pipeline) writeStep(at *engine.Partition) (done bool) {

@@ -49,8 +49,8 @@ func (r *pipelines) resumePostponed() {
 	}
 }
 
-// uncount is called when the pipeline's step is written or given up. So it is when the step waits for something that
-// concerns only this pipeline, which must not stop the others.
+// uncount is called when the pipeline's step and dead letters are written or given up. So it is when they wait for
+// something that concerns only this pipeline, which must not stop the others.
 func (p *pipeline) uncount() {
 	p.loop.pipelines.unwritten.bytes.Add(-p.unwrittenBytes)
 	p.unwrittenBytes = 0

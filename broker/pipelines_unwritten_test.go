@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ayder/broker/brokertest"
+	"ayder/broker/eval"
 	"ayder/test/testkit"
 )
 
@@ -55,4 +56,47 @@ func TestPipelinesDoNotRunAheadOfTheLog(t *testing.T) {
 	if left := l.pipelines.unwritten.bytes.Load(); left != 0 {
 		t.Errorf("%d bytes are still counted", left)
 	}
+}
+
+func TestDeadLettersDoNotRunAheadOfTheLog(t *testing.T) {
+	const pipelines, letterBytes = 30, 200_000
+	f := newFixture(t, 1, func(o *Options) { o.Memory = 32 << 20 })
+	in, l := f.create("in", 1).Partition(0), f.loops[0]
+	for i := range pipelines {
+		name := fmt.Sprint("p", i)
+		d := eval.Definition{Into: name, DeadLetterTopic: "dead", SQL: `SELECT n FROM "in"`}
+		_, _, err := f.call().CreatePipeline(name, d)
+		testkit.Must(t, err)
+		f.caughtUp(name)
+	}
+	f.hold()
+	produced := f.append(in, strings.Repeat("x", letterBytes))
+	f.awaitCommits(1)
+	f.log.Set(func(l *brokertest.Log) {
+		l.Held[0]()
+		l.Held = nil
+	})
+	testkit.Must(t, <-produced)
+
+	waiting := 0
+	testkit.Eventually(t, "no pipeline can go on", func() (stuck bool) {
+		f.on(in.Stream(), func(*Loop) {
+			waiting = 0
+			for _, p := range l.pipelines.running {
+				if p.letters != nil && p.step == nil {
+					waiting++
+				}
+			}
+			stuck = waiting == pipelines ||
+				(l.pipelines.tooManyUnwritten() && waiting+len(l.pipelines.unwritten.postponed) == pipelines)
+		})
+		return stuck
+	})
+	if most := f.options.Memory.Share(unwrittenStepsBytesMax)/letterBytes + f.parallel + 1; waiting > most {
+		t.Errorf("%d dead letters wait for the log, want at most %d", waiting, most)
+	}
+
+	f.log.Release()
+	f.awaitMessages("dead", pipelines)
+	testkit.Eventually(t, "nothing is counted", func() bool { return l.pipelines.unwritten.bytes.Load() == 0 })
 }
