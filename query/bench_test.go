@@ -10,6 +10,7 @@ type fixedFormat struct{ values []Value }
 
 func (f fixedFormat) NewDecoder([]Path) Decoder           { return f }
 func (f fixedFormat) AppendJSON(dst []byte, _ int) []byte { return append(dst, "{}"...) }
+func (f fixedFormat) MemoryBytes() int                    { return 0 }
 func (f fixedFormat) Work() int                           { return 0 }
 func (f fixedFormat) Decode(_ []byte, dst []Value) error  { copy(dst, f.values); return nil }
 

@@ -190,6 +190,7 @@ type heavy struct{}
 
 func (f heavy) NewDecoder([]Path) Decoder  { return f }
 func (heavy) Decode([]byte, []Value) error { return nil }
+func (heavy) MemoryBytes() int             { return 0 }
 func (heavy) Work() int                    { return 2 * expiryBytes }
 
 // AppendJSON shows how much it may show.

@@ -18,6 +18,8 @@ func (jsonFormat) NewDecoder(paths []Path) Decoder {
 	return &jsonDecoder{root: root, layout: jsonscan.NewLayout((*layoutField)(root))}
 }
 
+func (jsonFormat) MemoryBytes() int { return 0 }
+
 // jsonDecoder is the hottest code of a query: one pass validates the whole message, accepting what encoding/json
 // accepts, and extracts the values at the requested paths.
 //
@@ -72,6 +74,9 @@ func (d *jsonDecoder) AppendJSON(dst []byte, _ int) []byte { return appendText(d
 
 // Work implements Decoder.
 func (d *jsonDecoder) Work() int { return 0 }
+
+// MemoryBytes implements Decoder.
+func (d *jsonDecoder) MemoryBytes() int { return cap(d.text) }
 
 // value reads the value at i, inside of so many arrays and objects; n, if not nil, is what is wanted of it. It returns
 // the index behind it, -1 if it is malformed. It calls itself no deeper than the paths are long.

@@ -15,7 +15,7 @@ import (
 type LookupTable struct {
 	encode  func(b []byte, m *Message) ([]byte, error)
 	meaning string
-	columns *columnCounts // of what encode has read
+	reader  *tableReader // whose method encode is
 
 	arena      arena
 	entries    keyTable[lookupEntry]
@@ -60,7 +60,7 @@ func newLookupTable(encode func(b []byte, m *Message) ([]byte, error), meaning s
 // Clear empties the table, and gives its memory back.
 func (t *LookupTable) Clear() {
 	*t = LookupTable{
-		encode: t.encode, meaning: t.meaning, columns: t.columns,
+		encode: t.encode, meaning: t.meaning, reader: t.reader,
 		entries: newKeyTable[lookupEntry](), deleted: emptyLookupList,
 	}
 }
@@ -70,9 +70,9 @@ func (t *LookupTable) Adopt(old *LookupTable) bool {
 	if t.meaning != old.meaning {
 		return false
 	}
-	encode, columns := t.encode, t.columns
+	encode, reader := t.encode, t.reader
 	*t = *old
-	t.encode, t.columns = encode, columns
+	t.encode, t.reader = encode, reader
 	old.Clear()
 	return true
 }

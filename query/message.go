@@ -51,6 +51,8 @@ var ErrUndecodable = errors.New("cannot decode the message")
 type Format interface {
 	// NewDecoder returns a decoder that looks for these fields, in one pass where the format allows that.
 	NewDecoder(paths []Path) Decoder
+	// MemoryBytes is about what its compiled schemas take. It does not change.
+	MemoryBytes() int
 }
 
 // Decoder finds fields in messages. One belongs to one goroutine.
@@ -66,6 +68,9 @@ type Decoder interface {
 	// Work is what the last Decode did besides reading the message's bytes, counted in bytes that it could have read
 	// instead. Whoever has little time looks at the clock by that.
 	Work() int
+	// MemoryBytes is about what it holds besides its format and the last message: buffers, and the schemas that
+	// messages have named.
+	MemoryBytes() int
 }
 
 // Path leads to a field: member names from the outside in. A name of digits also leads into arrays.

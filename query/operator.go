@@ -24,6 +24,10 @@ type Operator interface {
 	StateBytes() int
 	// MemoryBytes is about what it holds on the heap, without its decoders' buffers. It takes constant time.
 	MemoryBytes() int
+	// SchemaBytes is about what the schemas take that its definition names. It does not change.
+	SchemaBytes() int
+	// BufferBytes is about what its decoders, clocks and expressions hold, without the messages.
+	BufferBytes() int
 	// Shrink drops buffers, and the messages that its decoders and clocks still point to. If over half of its memory is
 	// unused, it copies the rest. It has no effect on rows.
 	Shrink()

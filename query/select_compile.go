@@ -167,7 +167,7 @@ func (p *Program) NewTables() (tables []*LookupTable) {
 		r := newTableReader(l, make([]Value, l.size()), newColumnCounts(l))
 		decode, _ := json.Marshal(p.Lookups[i].Decode) // it has only texts and numbers
 		t := newLookupTable(r.appendRow, l.keptMeaning()+string(decode))
-		t.columns = r.counts
+		t.reader = r
 		tables = append(tables, t)
 	}
 	return tables

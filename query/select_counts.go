@@ -45,7 +45,7 @@ func newSelectCounts(p *Program, tables []*LookupTable) *selectCounts {
 		c.tables = append(c.tables, newColumnCounts(l))
 	}
 	for _, t := range tables {
-		c.tables = append(c.tables, t.columns)
+		c.tables = append(c.tables, t.reader.counts)
 	}
 	return c
 }

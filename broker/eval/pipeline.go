@@ -50,6 +50,7 @@ type Executor struct {
 	waitsFor     timeWait
 	usedBytes    int   // of the messages read, the rows made and the state freed since the last release
 	releaseAfter int64 // the earliest time for the next
+	droppedBytes int   // of pages that were released, and that decoders may still point into
 
 	reader  *pipeReader
 	message query.Message
@@ -71,19 +72,20 @@ type MessageID struct {
 
 // definition is one revision of a pipeline, compiled.
 type definition struct {
-	revision  uint32
-	text      []byte
-	op        query.Operator
-	paced     query.Paced    // of a join
-	windows   query.Windowed // nil: event time does not matter
-	flusher   query.Flusher  // of a query
-	metered   query.Metered  // of a statement
-	tables    []pipeTable
-	times     query.TimeOptions
-	remembers bool
-	grouped   bool // it has windows
-	headers   bool // its filter reads them
-	sql       bool
+	revision    uint32
+	text        []byte
+	op          query.Operator
+	paced       query.Paced    // of a join
+	windows     query.Windowed // nil: event time does not matter
+	flusher     query.Flusher  // of a query
+	metered     query.Metered  // of a statement
+	tables      []pipeTable
+	times       query.TimeOptions
+	schemaBytes int
+	remembers   bool
+	grouped     bool // it has windows
+	headers     bool // its filter reads them
+	sql         bool
 }
 
 // Failure is why a pipeline cannot go on, whoever runs it.
@@ -239,6 +241,7 @@ func (r *Executor) compile(revision uint32, text []byte) (d definition, _ error)
 	if len(p.Sources()) > 1 {
 		d.paced, _ = d.op.(query.Paced)
 	}
+	d.schemaBytes = d.op.SchemaBytes()
 	d.windows = query.AsWindowed(d.op)
 	d.flusher, _ = d.op.(query.Flusher)
 	return d, nil
@@ -374,6 +377,7 @@ func (r *Executor) release() {
 		return
 	}
 	r.draft, r.message = draft{}, query.Message{}
+	r.droppedBytes = max(r.droppedBytes, r.pagesBytes())
 	r.dropEmptyPages()
 	if r.usedBytes <= pipeIdleBytes {
 		return
@@ -383,7 +387,7 @@ func (r *Executor) release() {
 	} else {
 		r.usedBytes, r.releaseAfter = 0, now+int64(pipeReleaseEvery)
 		r.op.Shrink()
-		r.dropPages()
+		r.dropBuffers()
 	}
 }
 

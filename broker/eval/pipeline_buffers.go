@@ -2,32 +2,56 @@ package eval
 
 import "ayder/query"
 
-// Pipelines take turns on a few workers, and each keeps its pages and its arena for its next turn. One burst on a topic
-// can put a thousand of them to work. So those buffers share Env.BufferMemory, and a pipeline that finds none free
-// makes them again in each turn.
+// Pipelines take turns on a few workers, and each keeps its buffers for its next turn: its pages, its arena, and what
+// its decoders and expressions work with. One burst on a topic can put a thousand of them to work. So those buffers
+// share Env.BufferMemory, and a pipeline that finds none free makes them again in each turn.
 
 // keepOrDropBuffers ends a turn.
 func (r *Executor) keepOrDropBuffers() {
-	if r.found != nil || r.buffers.resize(r.bufferBytes()) { // with found, the step is still being made
+	if r.buffers.resize(r.bufferBytes()) {
 		return
 	}
-	r.draft, r.message = draft{}, query.Message{}
+	if r.found == nil { // else the step is still being made
+		r.draft = draft{}
+	}
+	r.message = query.Message{}
 	r.dropEmptyPages()
 	loading := r.op == nil || (r.recovery != nil && r.recovery.loading)
-	if !loading && r.saving == nil && !r.pending() { // it points into the last page, but must not move its state now
+	if !loading && r.saving == nil { // else it must not move its state, and has read nothing in this turn
 		r.op.Shrink()
 	}
-	r.dropPages()
+	r.dropBuffers()
 	r.buffers.resize(0)
 }
 
+// dropBuffers drops the pages and the tables' decoders. The operator points into the pages until it has shrunk.
+func (r *Executor) dropBuffers() {
+	for i := range r.tables {
+		r.tables[i].DropBuffers()
+	}
+	r.dropPages()
+	r.tablePage, r.droppedBytes = scanPage{}, 0
+}
+
 func (r *Executor) bufferBytes() int64 {
-	n := cap(r.arena) + cap(r.rows)*pipeRowBytes
-	for i := range r.sources {
-		n += cap(r.sources[i].oversized.bytes)
-		for _, c := range r.sources[i].cursors {
-			n += cap(c.page.bytes) + cap(c.page.messages)*pageMessageBytes
-		}
+	n := cap(r.arena) + cap(r.rows)*pipeRowBytes + max(r.pagesBytes(), r.droppedBytes) + r.tablePage.memoryBytes()
+	if r.op != nil {
+		n += r.op.BufferBytes()
+	}
+	for i := range r.tables {
+		n += r.tables[i].BufferBytes()
 	}
 	return int64(n)
 }
+
+func (r *Executor) pagesBytes() (n int) {
+	for i := range r.sources {
+		n += r.sources[i].oversized.memoryBytes()
+		for _, c := range r.sources[i].cursors {
+			n += c.page.memoryBytes()
+		}
+	}
+	return n
+}
+
+func (p *scanPage) memoryBytes() int { return cap(p.bytes) + cap(p.messages)*pageMessageBytes }

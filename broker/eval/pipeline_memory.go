@@ -112,9 +112,9 @@ func (e *MemoryShortage) Error() string {
 	return text
 }
 
-// memoryBytes is what counts against the budget. A plain filter has nothing that could grow, and never waits.
+// memoryBytes is what counts against the budget. A plain filter of JSON has nothing here, and never waits.
 func (r *Executor) memoryBytes() (n int64) {
-	n = r.tablesBytes()
+	n = r.tablesBytes() + int64(r.schemaBytes)
 	if r.remembers {
 		n += int64(r.op.MemoryBytes())
 	}

@@ -22,7 +22,8 @@ type pipeTable struct {
 
 // tableWork is how far an executor has come with its tables, before and after a step reads.
 type tableWork struct {
-	loading bool // the messages of the last scan wait for the tables
+	loading   bool // the messages of the last scan wait for the tables
+	tablePage scanPage
 
 	found     []byte                 // what the step's lookups found, as far as it is in no record yet
 	foundSent int                    // bytes of it in the records before the step's own
@@ -115,13 +116,13 @@ func (r *Executor) loadTables() (ready bool, err error) {
 			t.aim(r.env, topic)
 		}
 	}
-	var page scanPage
 	for i, left := 0, pipeTableBytes; i < len(r.tables); {
-		done, err := r.tables[i].load(r.env, r.reader, &page)
+		done, err := r.tables[i].load(r.env, r.reader, &r.tablePage)
 		if err != nil {
 			return false, err
 		}
-		left -= page.size()
+		left -= r.tablePage.size()
+		r.usedBytes += r.tablePage.size()
 		if !r.fits() || (left <= 0 && !done) {
 			r.loading = true
 			r.waitsFor = timeWait{kind: waitTable, input: r.tables[i].name}

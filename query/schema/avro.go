@@ -110,10 +110,14 @@ func (f *avroField) optional() bool {
 
 // avroSchema is a schema that messages are written or read with.
 type avroSchema struct {
-	lib    *avro.Schema
+	source string
 	root   *avroType
 	absent avroAbsent
-	bare   func() (*avro.Schema, error) // the library's, without the defaults of fields
+	bytes  int // on the heap, without the library's
+
+	// The library's schema is five times as large, and only Avro's JSON encoding needs it.
+	lib  func() (*avro.Schema, error)
+	bare func() (*avro.Schema, error) // without the defaults of fields
 
 	tolerated bool // the library reads it only with other names allowed, or rewritten
 }
@@ -141,7 +145,8 @@ func parseAvroSource(source string, opts ...avro.SchemaOpt) (*avroSchema, error)
 	if err := checkDefaults(source); err != nil {
 		return nil, err
 	}
-	lib, err := avro.Parse(source, append(rawLogicals(), opts...)...)
+	parse := func() (*avro.Schema, error) { return avro.Parse(source, append(rawLogicals(), opts...)...) }
+	lib, err := parse()
 	if err != nil {
 		return nil, fmt.Errorf("the Avro schema: %w", err)
 	}
@@ -150,8 +155,11 @@ func parseAvroSource(source string, opts ...avro.SchemaOpt) (*avroSchema, error)
 	if err != nil {
 		return nil, err
 	}
-	bare := sync.OnceValues(func() (*avro.Schema, error) { return parseBare(source, true) })
-	return &avroSchema{lib: lib, root: root, absent: newAvroAbsent(root), bare: bare}, nil
+	return &avroSchema{
+		source: source, root: root, absent: newAvroAbsent(root), bytes: len(source) + types.bytes,
+		lib:  sync.OnceValues(parse),
+		bare: sync.OnceValues(func() (*avro.Schema, error) { return parseBare(source, true) }),
+	}, nil
 }
 
 // rawLogicals make the library pass on what is meant to be a time or decimal as the number or bytes that it is: the
@@ -176,10 +184,11 @@ func logicalNames(yield func(string) bool) {
 // avroTypes makes types of the library's nodes.
 type avroTypes struct {
 	named map[string]*avroType // by full name
+	bytes int                  // of all that it has made
 }
 
 // of returns the type of a node that is inside a namespace.
-func (m avroTypes) of(n *avro.SchemaNode, namespace string) (*avroType, error) {
+func (m *avroTypes) of(n *avro.SchemaNode, namespace string) (*avroType, error) {
 	kind, ok := avroKinds[n.Type]
 	if !ok {
 		return m.named[m.resolve(n.Type, namespace)], m.missing(n.Type, namespace)
@@ -196,7 +205,9 @@ func (m avroTypes) of(n *avro.SchemaNode, namespace string) (*avroType, error) {
 			t.names = append(t.names, name)
 		}
 	}
-	return t, m.inside(t, n, namespace)
+	err := m.inside(t, n, namespace)
+	m.bytes += t.memoryBytes()
+	return t, err
 }
 
 // newAvroType makes a type without its names and the types inside it.
@@ -224,7 +235,7 @@ func newAvroType(kind avroKind, n *avro.SchemaNode) *avroType {
 }
 
 // inside makes the types that t is made of.
-func (m avroTypes) inside(t *avroType, n *avro.SchemaNode, namespace string) (err error) {
+func (m *avroTypes) inside(t *avroType, n *avro.SchemaNode, namespace string) (err error) {
 	switch t.kind {
 	case avroArray:
 		t.items, err = m.of(n.Items, namespace)
@@ -258,7 +269,7 @@ func (m avroTypes) inside(t *avroType, n *avro.SchemaNode, namespace string) (er
 }
 
 // resolve finds the full name that is meant by a name inside a namespace.
-func (m avroTypes) resolve(name, namespace string) string {
+func (m *avroTypes) resolve(name, namespace string) string {
 	if namespace != "" && !strings.Contains(name, ".") {
 		if full := namespace + "." + name; m.named[full] != nil {
 			return full
@@ -267,7 +278,7 @@ func (m avroTypes) resolve(name, namespace string) string {
 	return strings.TrimPrefix(name, ".")
 }
 
-func (m avroTypes) missing(name, namespace string) error {
+func (m *avroTypes) missing(name, namespace string) error {
 	if m.named[m.resolve(name, namespace)] == nil {
 		return fmt.Errorf("the Avro schema: %q is used before it is defined", name)
 	}

@@ -457,7 +457,8 @@ func FuzzAvro(f *testing.F) {
 		dst := make([]query.Value, 5)
 		err = d.Decode(b, dst)
 		var tree any
-		rest, libErr := s.lib.Decode(b, &tree)
+		lib, _ := s.lib()
+		rest, libErr := lib.Decode(b, &tree)
 		switch taken := libErr == nil && len(rest) == 0; {
 		case err == nil && !taken:
 			t.Fatalf("%x: taken, the library says %v, %d bytes left", b, libErr, len(rest))

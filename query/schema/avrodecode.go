@@ -63,7 +63,7 @@ type avroProgram struct {
 }
 
 func (f *avroFormat) program(writer *avroSchema) (*avroProgram, error) {
-	if f.reader == nil || f.reader == writer || f.reader.lib.String() == writer.lib.String() {
+	if f.reader == nil || f.reader == writer || f.reader.source == writer.source {
 		return &avroProgram{writer: writer, reader: writer}, nil
 	}
 	if err := new(avroMatches).check(writer.root, f.reader.root); err != nil {
@@ -103,16 +103,17 @@ type avroWriter struct {
 // first.
 type avroDecoder struct {
 	*avroFormat
-	paths       *query.PathTree
-	plans       avroPlans
-	given       *avroProgram
-	writers     map[writerKey]avroWriter
-	writerBytes int // of the texts of those
-	walk        avroWalk
-	resolver    avroResolver
-	binary      []byte    // what a text was
-	taken       *avroType // of the message that was decoded last
-	work        int       // on schemas and trees, for the same
+	paths         *query.PathTree
+	plans         avroPlans
+	given         *avroProgram
+	writers       map[writerKey]avroWriter
+	writerBytes   int // of the texts of those
+	compiledBytes int // of the same on the heap
+	walk          avroWalk
+	resolver      avroResolver
+	binary        []byte    // what a text was
+	taken         *avroType // of the message that was decoded last
+	work          int       // on schemas and trees, for the same
 }
 
 // Work implements query.Decoder.
@@ -202,7 +203,11 @@ func (d *avroDecoder) remember(key writerKey, text []byte) (w avroWriter) {
 	if d.writerBytes > writersBytesMax {
 		clear(d.writers)
 		d.plans, d.resolver.matches = newAvroPlans(), avroMatches{}
-		d.writerBytes = len(text)
+		d.writerBytes, d.compiledBytes = len(text), 0
+	}
+	d.compiledBytes += len(key.text)
+	if w.program != nil {
+		d.compiledBytes += parsed.bytes
 	}
 	d.writers[key] = w
 	return w
@@ -214,7 +219,11 @@ func (d *avroDecoder) fromJSON(s *avroSchema, b []byte) (binary []byte, err erro
 	if bytes.Count(b, []byte{','})+bytes.Count(b, []byte{'['})+bytes.Count(b, []byte{'{'}) > treeValuesMax {
 		return nil, undecodable("over %d values", treeValuesMax)
 	}
-	lib, objects := s.lib, bytes.Count(b, []byte{'{'})
+	full, err := s.lib()
+	if err != nil {
+		return nil, err
+	}
+	lib, objects := full, bytes.Count(b, []byte{'{'})
 	// then it is read if it lacks nothing: there is an object for each value of a union, too
 	whole := s.absent.tooMuch(objects, shownMax(b))
 	if whole {
@@ -230,7 +239,7 @@ func (d *avroDecoder) fromJSON(s *avroSchema, b []byte) (binary []byte, err erro
 	case err != nil:
 		return nil, undecodable("%v", err)
 	}
-	if d.binary, err = s.lib.AppendEncode(d.binary[:0], tree); err != nil {
+	if d.binary, err = full.AppendEncode(d.binary[:0], tree); err != nil {
 		return nil, undecodable("%v", err)
 	}
 	return d.binary, nil

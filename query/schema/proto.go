@@ -44,6 +44,7 @@ type protoSchema struct {
 	files   []protoreflect.FileDescriptor
 	message protoreflect.MessageDescriptor // nil if none is named and there are several
 	types   protoTypes
+	bytes   int // on the heap, with the tables of its messages
 
 	// The registry got it as a text with map<K, V>, so message indexes skip the messages that stand for maps' entries.
 	skipsEntries bool
@@ -212,7 +213,7 @@ func linkProto(set *descriptorpb.FileDescriptorSet) (*protoSchema, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the Protobuf schema: %w", shortened(err))
 	}
-	p := &protoSchema{types: protoTypes{dynamicpb.NewTypes(linked)}}
+	p := &protoSchema{types: protoTypes{dynamicpb.NewTypes(linked)}, bytes: protoSetBytes(set)}
 	for _, f := range set.File[:own] {
 		file, err := linked.FindFileByPath(f.GetName())
 		if err != nil {

@@ -108,16 +108,17 @@ type protoDecoder struct {
 	programs map[protoreflect.MessageDescriptor]protoProgram
 	planned  int // places that their plans have
 	// registered ones, also those of which no message is wanted: compiling takes long
-	writers     map[uint32]*protoSchema
-	writerBytes int // of those
-	tables      map[*protoSchema]protoTables
-	packed      protoTables
-	walk        protoWalk
-	tree        protoTree
-	taken       protoProgram
-	message     []byte               // that was decoded last,
-	made        protoreflect.Message // and what the library made of it, if it was asked to
-	work        int                  // on schemas and trees, for the same
+	writers       map[uint32]*protoSchema
+	writerBytes   int // of the texts of those
+	compiledBytes int // of the same on the heap
+	tables        map[*protoSchema]protoTables
+	packed        protoTables
+	walk          protoWalk
+	tree          protoTree
+	taken         protoProgram
+	message       []byte               // that was decoded last,
+	made          protoreflect.Message // and what the library made of it, if it was asked to
+	work          int                  // on schemas and trees, for the same
 }
 
 // Work implements query.Decoder.
@@ -301,10 +302,11 @@ func (d *protoDecoder) writer(id uint32) (*protoSchema, error) {
 		clear(d.writers)
 		clear(d.tables)
 		clear(d.packed)
-		d.planned = 0
+		d.planned, d.compiledBytes = 0, 0
 		d.writerBytes = len(s.Text) + len(s.DescriptorSet)
 	}
 	d.writers[id] = w
+	d.compiledBytes += w.bytes
 	return w, nil
 }
 
