@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"testing"
 
 	"ayder/internal/record"
@@ -10,11 +11,13 @@ import (
 
 // A producer's time is never taken for the server's, even if both clocks show the same.
 func TestTheLogSaysWhoStampedAMessage(t *testing.T) {
-	f := newFixture(t, "auto")
+	f := newFixture(t, "auto", stopClock)
 	f.topicsOf(2, "t")
 	now, _ := f.clock().Read()
 	own := fmt.Sprintf(`"ts_ms":%d,`, now.UnixMilli())
-	const event = `{%s"specversion":"1.0","id":"1","source":"s","type":"t"}`
+	const event = `[{%s"specversion":"1.0","id":"1","source":"s","type":"t"}]`
+	const other = `{"value":"b"}`
+	const events = "application/cloudevents-batch+json"
 	const server, producer = record.ServerStamps, record.OwnStamps
 	for _, c := range []struct {
 		path, body, contentType string
@@ -25,16 +28,16 @@ func TestTheLogSaysWhoStampedAMessage(t *testing.T) {
 		{"topics/t/produce-ndjson", "1\n2\n", "", server},
 		{"topics/t/produce-ndjson?ts_ms=5", "1\n2\n", "", producer},
 		{"topics/t/produce-ndjson?envelope=1", `{"value":"a"}`, "", server},
-		{"topics/t/produce-ndjson?envelope=1", `{` + own + `"value":"a"}` + "\n" + `{"value":"b"}`, "", server | producer},
+		{"topics/t/produce-ndjson?envelope=1", `{` + own + `"value":"a"}` + "\n" + other, "", server | producer},
 		{"topics/t/produce-ndjson?envelope=1&route=key", `{"key":"a","value":"a"}`, "", server},
 		{"topics/t/produce-ndjson?envelope=1&route=key", `{` + own + `"key":"a","value":"a"}`, "", producer},
-		{"topics/t/produce", "[" + fmt.Sprintf(event, "") + "]", "application/cloudevents-batch+json", server},
-		{"topics/t/produce", fmt.Sprintf(event, `"time":"2020-01-01T00:00:00Z",`), "application/cloudevents+json", producer},
+		{"../cloudevents/t", fmt.Sprintf(event, ""), events, server},
+		{"../cloudevents/t", fmt.Sprintf(event, `"time":"2020-01-01T00:00:00Z",`), events, producer},
 		{"atomic", `{"ops":[{"produce":{"topic":"t","value":"a"}}]}`, "", server},
 		{"atomic", `{"ops":[{"produce":{` + own + `"topic":"t","value":"a"}}]}`, "", producer},
 	} {
 		before := f.frameCount()
-		f.expect(200, "POST", "/broker/"+c.path, c.body, "Content-Type", cmp.Or(c.contentType, "application/json"))
+		f.expect(200, "POST", path.Join("/broker", c.path), c.body, "Content-Type", cmp.Or(c.contentType, "application/json"))
 		var got record.Stamps
 		f.log.Set(func(l *memLog) {
 			for _, b := range l.Frames[before:] {

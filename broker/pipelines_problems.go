@@ -24,7 +24,8 @@ func (r *pipelines) stopped() (all []StoppedPipeline) {
 	e := r.loop.engine
 	for id, p := range r.running {
 		if of := e.PipelineByID(id); of != nil && (p.reason != "" || p.waitsForRights()) && !of.Spec().Paused {
-			all = append(all, StoppedPipeline{of, p.run(), eval.HasLostTopic(e, of.Spec()), hasLostDeadTopic(e, of.Spec())})
+			spec := of.Spec()
+			all = append(all, StoppedPipeline{of, p.run(), eval.HasLostTopic(e, spec), hasLostDeadTopic(e, spec)})
 		}
 	}
 	return all

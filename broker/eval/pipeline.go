@@ -309,8 +309,8 @@ func (r *Executor) follow() error {
 	return nil
 }
 
-// discard starts the current definition without open windows, which a rebuild then makes. It keeps the watermarks, so that no closed window gets
-// another row, unless they are ahead of the clock: that is the way out after a wrong time.
+// discard starts the current definition without open windows, which a rebuild then makes. It keeps the watermarks, so
+// that no closed window gets another row, unless they are ahead of the clock: that is the way out after a wrong time.
 func (r *Executor) discard(watermarkMs [engine.PipelineInputsMax]int64) error {
 	spec := r.pipe.Spec()
 	d, err := r.compile(spec.Revision, spec.Text)

@@ -47,7 +47,8 @@ func (c *Chains) Publish(pipeline uint32, f *Frontier) {
 	var woken []uint32
 	c.mu.Lock()
 	if link := c.links[pipeline]; link != nil && !f.same(link.frontier) {
-		link.frontier, woken, link.waiting = f, link.waiting, nil
+		link.frontier = f
+		woken, link.waiting = link.waiting, nil
 	}
 	c.mu.Unlock()
 	c.wake(woken...)
@@ -168,7 +169,8 @@ func HasLostTopic(e *engine.Engine, spec *engine.PipelineSpec) bool {
 // scanWriters comes before the look at the partitions, which then have all rows that the frontiers speak of.
 func (r *Executor) scanWriters(s *pipeSource) {
 	s.previewed = s.writers != nil && r.windows != nil
-	s.promisedMs, s.limitMs, s.restMs = noTime, math.MaxInt64, 0
+	s.promisedMs, s.limitMs = noTime, math.MaxInt64
+	s.restMs = 0
 	var slowest *Frontier
 	for i := range s.writers {
 		w := &s.writers[i]
@@ -199,7 +201,8 @@ func (r *Executor) notePromise(s *pipeSource) {
 	if slices.ContainsFunc(s.cursors, func(c *pipeCursor) bool { return c.end > 0 && !c.piped }) {
 		s.times.Of = nil
 	}
-	if s.limitMs = s.times.OtherMs; s.previewed {
+	s.limitMs = s.times.OtherMs
+	if s.previewed {
 		if name, ok := r.windows.TimeName(s.index); ok {
 			if ms, ok := s.times.Of[name]; ok {
 				s.promisedMs, s.limitMs = ms, ms
@@ -226,7 +229,7 @@ func (r *Executor) writersLag(s *pipeSource) bool { return s.asOfMs+pipeClockChe
 // timeByWriters is for a source whose writers know its event time.
 func (r *Executor) timeByWriters(s *pipeSource, needMs int64) (ms, waitMs int64) {
 	timeMs, known := s.times.Of[query.MetaTime]
-	if !s.previewed || s.restMs == never || s.limitMs == math.MaxInt64 || (s.promisedMs == noTime && s.limitMs >= needMs) {
+	if !s.previewed || s.restMs == never || (s.promisedMs == noTime && s.limitMs >= needMs) {
 		return s.promisedMs, never
 	}
 	if !known || timeMs >= needMs { // as with the starts of windows, which follow in leaps
@@ -270,16 +273,19 @@ func (r *Executor) frontier() *Frontier {
 		return nil
 	}
 	f := &Frontier{Steps: r.steps, asOfMs: r.asOfMs}
-	ms, latest, overdue := int64(math.MaxInt64), r.latest(), true
+	ms, latest := int64(math.MaxInt64), r.latest()
+	overdue := true // rows that are due wait for the next step
 	for i := range r.pipe.Spec().Inputs {
-		s, at, restMs := &r.sources[i], latest[i], never
+		s := &r.sources[i]
+		at, restMs := latest[i], never
 		if !s.hasUnread() {
 			free, _ := r.timeWithoutMessages(s, 0)
 			at = max(at, free)
 			_, restMs = r.timeWithoutMessages(s, max(at, 0)+1)
 		}
 		dueMs, due := r.windows.NextDue(i)
-		if overdue = overdue && due && dueMs <= latest[i]; due {
+		overdue = overdue && due && dueMs <= latest[i]
+		if due {
 			at = min(at, dueMs-1)
 		}
 		ms, f.restMs = min(ms, at), max(f.restMs, restMs)

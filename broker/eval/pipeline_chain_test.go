@@ -39,14 +39,16 @@ func TestAWindowBehindAFilterWaitsForItsBacklog(t *testing.T) {
 	filter, counts := f.stage("mid", "SELECT * FROM l", "l"), f.stage("out", perTenMs, "mid")
 	for filter.once().More {
 		*now += 10e3
-		if counts.drain(); counts.rows != nil && filter.counts.Scanned < 2*messages {
+		counts.drain()
+		if counts.rows != nil && filter.counts.Scanned < 2*messages {
 			t.Fatalf("a window has closed after %d messages", filter.counts.Scanned)
 		}
 		counts.restart()
 	}
 	*now += pipeSilenceMs
 	drainAll(filter, counts)
-	if counts.counts.Late != 0 || len(counts.rows) != messages/10 || strings.Count(fmt.Sprint(counts.rows), ":20}") != messages/10 {
+	if counts.counts.Late != 0 || len(counts.rows) != messages/10 ||
+		strings.Count(fmt.Sprint(counts.rows), ":20}") != messages/10 {
 		t.Errorf("%+v, %d rows; it waits for %s", counts.counts, len(counts.rows), counts.waits())
 	}
 }
@@ -86,11 +88,13 @@ func TestAReaderWaitsForAPausedWriterAndSaysSo(t *testing.T) {
 	f.produceTo("l", 0, `{}`) // which the filter does not read for now
 	*now += 3600e3
 	counts.age(time.Hour)
-	if counts.drain(); counts.rows != nil || !strings.Contains(counts.waits(), `pipeline "mid"`) {
+	counts.drain()
+	if counts.rows != nil || !strings.Contains(counts.waits(), `pipeline "mid"`) {
 		t.Fatalf("%q; it waits for %s", counts.rows, counts.waits())
 	}
 	filter.restart()
-	if drainAll(filter, counts); fmt.Sprint(counts.rows) != `[{"n":2}]` {
+	drainAll(filter, counts)
+	if fmt.Sprint(counts.rows) != `[{"n":2}]` {
 		t.Errorf("%q; it waits for %s", counts.rows, counts.waits())
 	}
 }
@@ -101,7 +105,8 @@ func TestTheClockReachesTheEndOfAChain(t *testing.T) {
 		f := newStore(t, 8, "l", "mid", "last")
 		now := f.stopClock()
 		chain := []*stepper{
-			f.stage("mid", "SELECT window_start, count(*) AS n FROM l GROUP BY TUMBLE(_time, INTERVAL '1 second')", "l"),
+			f.stage("mid", "SELECT window_start, count(*) AS n FROM l "+
+				"GROUP BY TUMBLE(_time, INTERVAL '1 second')", "l"),
 			f.stage("last", "SELECT window_start AS began, n FROM mid", "mid"),
 			f.stage("out", "SELECT sum(n) AS n FROM last GROUP BY TUMBLE("+by+", INTERVAL '1 minute')", "last"),
 		}
@@ -111,12 +116,14 @@ func TestTheClockReachesTheEndOfAChain(t *testing.T) {
 			rows    string
 		}{{0, `[]`}, {60e3 - 1, `[]`}, {clockGraceMs + 1, `[{"n":2}]`}} {
 			*now += c.afterMs
-			if drainAll(chain...); fmt.Sprint(chain[2].rows) != c.rows {
+			drainAll(chain...)
+			if fmt.Sprint(chain[2].rows) != c.rows {
 				t.Errorf("by %s, %+v: %q; it waits for %s", by, c, chain[2].rows, chain[2].waits())
 			}
 		}
 		for _, s := range chain {
-			if *now += 3600e3; s.run().RetryAt != 0 {
+			*now += 3600e3
+			if s.run().RetryAt != 0 {
 				t.Errorf("by %s: %s has a timer, though no window is open", by, s.pipe.Spec().Name)
 			}
 		}

@@ -54,7 +54,8 @@ func TestWaitingForTheStoreIsNoSilence(t *testing.T) {
 	f.evict("l")
 	stream := f.topic("l").Partition(0).Stream()
 	s.worker.readers[0] = slowStore{Reader: &f.log, stream: stream, delay: 20 * time.Millisecond}
-	if s.once(); s.counts.Scanned != 10 || s.rows != nil {
+	s.once()
+	if s.counts.Scanned != 10 || s.rows != nil {
 		t.Errorf("%+v, %q", s.counts, s.rows)
 	}
 }

@@ -96,7 +96,7 @@ func (r *Executor) scan() error {
 		if err := r.followTopics(); err != nil {
 			return err
 		}
-	} else if all := r.env.Engine.Pipelines(); len(all) != len(r.pipelines) || (len(all) > 0 && &all[0] != &r.pipelines[0]) {
+	} else if !slices.Equal(r.env.Engine.Pipelines(), r.pipelines) {
 		r.followWriters()
 	}
 	for i := range r.pipe.Spec().Inputs {

@@ -94,14 +94,16 @@ func (r *Executor) readNotes(d *codec.Reader, kind byte) {
 
 // readStamps also passes over the counts of punctual messages that 0.8.0 kept, and takes its times ahead.
 func (s *sourceTime) readStamps(d *codec.Reader) {
-	s.stamps, s.reachedMs, s.ahead = 0, noTime, nil
+	s.stamps = 0
+	s.reachedMs, s.ahead = noTime, nil
 	s.noteStamps(record.Stamps(d.Uint8() & 3 << stampsShift))
 	if d.Uvarint() > 0 {
 		d.Varint()
 		d.Varint()
 	}
 	if d.Uvarint() > 0 {
-		if first, highest := d.Varint(), d.Varint(); first != noTime {
+		first, highest := d.Varint(), d.Varint()
+		if first != noTime {
 			s.ahead = []int64{first, highest}
 		}
 	}

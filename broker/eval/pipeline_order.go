@@ -58,7 +58,8 @@ func (r *Executor) place(c *pipeCursor) (there bool, err error) {
 		c.placeMs = c.lowestUnread()
 	case c.ahead: // the partition stays where it is, unless it has only such times, and they are coming true
 		c.placeMs = c.latestMs
-		if arrivalMs := r.arrivalMs(c); c.head().frameMs >= c.heardMs+pipeSilenceMs {
+		arrivalMs := r.arrivalMs(c)
+		if c.head().frameMs >= c.heardMs+pipeSilenceMs {
 			s.comeTrue(arrivalMs)
 			c.placeMs = max(c.latestMs, min(s.reachedMs, arrivalMs-pipeSilenceMs, slices.Min(times)))
 		}
@@ -80,13 +81,14 @@ func (r *Executor) rank(c *pipeCursor) mergeRank {
 }
 
 // rewind takes the watermark back to c's message if the server's clock was ahead and has moved it, or all messages
-// would be late from then on. The log's time has then been as far, and the message is of the time at which it was written.
+// would be late from then on. The log's time has then been as far, and the message has the time of its writing.
 func (r *Executor) rewind(c *pipeCursor) {
 	presentMs, logMs := int64(r.clockMs)+rewindSlackMs, int64(r.logMs)
 	if logMs <= presentMs || r.windows == nil || c.times[c.i] == noTime {
 		return
 	}
-	s, ms, writtenMs := &r.sources[c.source], c.times[c.i], int64(c.head().timeMs)
+	s := &r.sources[c.source]
+	ms, writtenMs := c.times[c.i], int64(c.head().timeMs)
 	latest, ok := r.windows.Latest(s.index)
 	if !ok || latest <= presentMs+r.allowedLeadMs() || latest > logMs+rewindSlackMs ||
 		ms > presentMs || max(ms-writtenMs, writtenMs-ms) > rewindSlackMs {

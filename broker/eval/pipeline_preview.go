@@ -81,7 +81,7 @@ func (r *Executor) previewPage(s *pipeSource, c *pipeCursor, page *scanPage) err
 		}
 	}
 	if low.ms != math.MaxInt64 {
-		i, _ := slices.BinarySearchFunc(c.lows, low.ms, func(l previewLow, ms int64) int { return cmp.Compare(l.ms, ms) })
+		i, _ := slices.BinarySearchFunc(c.lows, low, func(a, b previewLow) int { return cmp.Compare(a.ms, b.ms) })
 		c.lows = append(c.lows[:i], low)
 	}
 	c.previewedTo, c.previewMark = at.next, at.mark

@@ -49,7 +49,8 @@ func (r *Executor) beginRebuild() error {
 	v, watermarks := &rebuild{latestMs: r.latest(), wholeFromMs: noTime}, r.watermarks()
 	lowestMs := int64(math.MaxInt64)
 	for i, ms := range watermarks {
-		if v.untilMs[i] = ms; ms != noTime {
+		v.untilMs[i] = ms
+		if ms != noTime {
 			v.untilMs[i], lowestMs = ms+r.windows.LatenessMs(), min(lowestMs, ms)
 		}
 	}
@@ -79,7 +80,8 @@ func (r *Executor) startOver(v *rebuild) error {
 	}
 	for i := range r.pipe.Spec().Inputs {
 		s := &r.sources[i]
-		s.previewed, s.promisedMs, s.limitMs = true, v.untilMs[i], v.untilMs[i]
+		s.previewed = true
+		s.promisedMs, s.limitMs = v.untilMs[i], v.untilMs[i]
 		for _, c := range s.cursors {
 			if r.rebuild == nil {
 				c.end = c.read
@@ -106,7 +108,7 @@ func (r *Executor) giveUpRebuild(err error) error {
 // stepBack moves c to the first message that may have an event time from fromMs on. A message is not ahead of its
 // arrival by more than the lead that the source has shown.
 func (r *Executor) stepBack(s *pipeSource, c *pipeCursor, fromMs int64, all, beforeStart bool) error {
-	v, floor, first := r.rebuild, c.partition.Floor(), uint64(0)
+	v, first := r.rebuild, uint64(0)
 	if !beforeStart {
 		first = r.pipe.Position(&engine.PipelineProgress{}, c.source, c.topic, c.stream.Partition)
 	}
@@ -114,7 +116,7 @@ func (r *Executor) stepBack(s *pipeSource, c *pipeCursor, fromMs int64, all, bef
 	if s.clock != nil {
 		sinceMs = uint64(max(fromMs-max(s.leadMs, r.allowedLeadMs())-pipeLeadMsMin, 0))
 	}
-	stored := c.between(min(max(first, floor), c.read), c.read, false)
+	stored := c.between(min(max(first, c.partition.Floor()), c.read), c.read, false)
 	search := scan{Input: new(Input), engine: r.env.Engine, reader: r.reader, proceed: func() error { return nil }}
 	from, err := search.seek(stored, sinceMs, func(_, timeMs, storedMs uint64) bool {
 		return timeMs >= sinceMs || (s.clock != nil && storedMs >= sinceMs)
@@ -166,7 +168,8 @@ func (r *Executor) rebuildSome() error {
 	}
 	counts, first := r.counts, r.firstSkipped
 	defer func() {
-		r.counts, r.firstSkipped, r.found = counts, first, nil
+		r.counts, r.firstSkipped = counts, first
+		r.found = nil
 		for len(r.touched) > 0 {
 			_, lost := r.takePages()
 			r.lostInReplay += lost

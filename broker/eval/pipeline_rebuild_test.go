@@ -13,11 +13,11 @@ func (s *stepper) replaceBy(sql string) {
 	s.update(engine.PipelineUpdate{Text: []byte("{" + statement(sql) + "}"), Discard: true})
 }
 
-// runWithRestarts begins again after each step, and in the middle of the first rebuild.
+// runWithRestarts begins again after each step that is no part of a save, and in the middle of the first rebuild.
 func (s *stepper) runWithRestarts() {
 	interrupted := false
 	for r := s.once(); r.More; r = s.once() {
-		if r.Step != nil || (s.rebuild != nil && !interrupted) {
+		if (r.Step != nil && s.saving == nil) || (s.rebuild != nil && !interrupted) {
 			interrupted = interrupted || s.rebuild != nil
 			s.restart()
 		}
@@ -62,7 +62,8 @@ func TestAReplacementRebuildsItsOpenWindows(t *testing.T) {
 		counts := s.counts
 		s.rows, want.rows = nil, nil
 		s.replaceBy("SELECT " + extra + from)
-		if s.runWithRestarts(); s.rows != nil || s.counts != counts {
+		s.runWithRestarts()
+		if s.rows != nil || s.counts != counts {
 			t.Fatalf("%s: the rebuild has written %d rows, and counted %+v", from, len(s.rows), s.counts)
 		}
 		produce(18_500, 40_000)
@@ -81,12 +82,15 @@ const perSecond = "SELECT count(*) AS n FROM l GROUP BY TUMBLE(ts, INTERVAL '1 s
 func (f *store) startAtLatest(sql string) *stepper {
 	text := statement("CREATE PIPELINE p INTO out WITH (start = 'latest') AS " + sql)
 	in := engine.PipelineInput{Topic: f.topic("l").ID(), All: true, Start: []uint64{f.topic("l").Partition(0).Next()}}
-	return f.pipelineOf(&engine.PipelineSpec{Name: "p", Text: []byte("{" + text + "}"), Inputs: []engine.PipelineInput{in}})
+	return f.pipelineOf(&engine.PipelineSpec{
+		Name: "p", Text: []byte("{" + text + "}"), Inputs: []engine.PipelineInput{in},
+	})
 }
 
 func TestAFirstWindowIsWholeOrReported(t *testing.T) {
+	const both = `[{"n":1000} {"n":1000}]`
 	for _, replaced := range []bool{false, true} {
-		for deleted, want := range map[uint64]string{0: `[{"n":1000} {"n":1000}]`, 900: `[{"n":1000} {"n":1000}]`, 1200: `[{"n":1000}]`} {
+		for deleted, want := range map[uint64]string{0: both, 900: both, 1200: `[{"n":1000}]`} {
 			f := newStore(t, 1, "l")
 			f.produceTo("l", 0, timed(0, 1500)...)
 			var s *stepper
@@ -112,13 +116,15 @@ func TestAFirstWindowIsWholeOrReported(t *testing.T) {
 	}
 }
 
-// countingReader counts the messages of sections that it is asked for.
-type countingReader struct {
+// tallyingReader counts the messages of sections that it is asked for.
+type tallyingReader struct {
 	Reader
 	messages *int
 }
 
-func (c countingReader) Read(s record.Stream, from, end uint64, block bool, visit func(record.Section) bool) (uint64, error) {
+func (c tallyingReader) Read(
+	s record.Stream, from, end uint64, block bool, visit func(record.Section) bool,
+) (uint64, error) {
 	return c.Reader.Read(s, from, end, block, func(sec record.Section) bool {
 		*c.messages += int(sec.Count)
 		return visit(sec)
@@ -133,7 +139,7 @@ func TestARebuildReadsOnlyWhatMayBeInItsWindows(t *testing.T) {
 		f.produceTo("l", 0, timed(int(*now), int(*now)+1)...)
 	}
 	s, read := f.startAtLatest(perSecond), 0
-	s.worker.readers[0] = countingReader{&f.log, &read}
+	s.worker.readers[0] = tallyingReader{&f.log, &read}
 	for range 2 {
 		f.produceTo("l", 0, timed(int(*now), int(*now)+1)...)
 		s.drain()
@@ -158,7 +164,8 @@ func TestAJoinWithALongerIntervalWritesNoWindowAgain(t *testing.T) {
 			s.drain()
 		}
 		produce(1000, 30_000)
-		if s.replaceBy(fmt.Sprintf(sql, 60)); restart {
+		s.replaceBy(fmt.Sprintf(sql, 60))
+		if restart {
 			s.restart()
 		}
 		produce(30_001, 300_000)

@@ -62,7 +62,8 @@ func TestLargeRowsGetStepsOfTheirOwn(t *testing.T) {
 	for _, size := range []int{100 << 10, 1000 << 10, 100 << 10, 1000 << 10} {
 		f.produceTo("l", 0, fmt.Sprintf(`{"s":%q}`, strings.Repeat("x", size)))
 	}
-	if s.drain(); len(s.rows) != 4 {
+	s.drain()
+	if len(s.rows) != 4 {
 		t.Errorf("%d rows, %+v", len(s.rows), s.counts)
 	}
 }
@@ -95,7 +96,8 @@ func TestAReplayIsRefusedTheSameSchemas(t *testing.T) {
 		s.drain()
 	}
 	f.produceTo("l", 0, `{"ts":5000}`)
-	if s.drain(); s.counts.Skipped == 0 || fmt.Sprint(s.rows) != fmt.Sprintf(`[{"n":%d}]`, 3-s.counts.Skipped) {
+	s.drain()
+	if s.counts.Skipped == 0 || fmt.Sprint(s.rows) != fmt.Sprintf(`[{"n":%d}]`, 3-s.counts.Skipped) {
 		t.Errorf("%q, %+v", s.rows, s.counts)
 	}
 }
@@ -118,7 +120,8 @@ func TestNewRulesWaitForTheClustersVersion(t *testing.T) {
 	s.restart()
 	s.drain()
 	s.restart()
-	if s.drain(); len(s.rows) != 1 {
+	s.drain()
+	if len(s.rows) != 1 {
 		t.Errorf("%q", s.rows)
 	}
 }

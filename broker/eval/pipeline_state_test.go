@@ -193,7 +193,8 @@ func TestAMessageWithTooManyPartnersIsSkipped(t *testing.T) {
 	s.restart()
 	s.drain()
 	small := slices.DeleteFunc(s.rows, func(row string) bool { return len(row) > 1000 })
-	if why := s.firstSkipped[1].Reason; len(small) != 100 || s.counts.Skipped != 1 || !strings.Contains(why, "so many") {
+	why := s.firstSkipped[1].Reason
+	if len(small) != 100 || s.counts.Skipped != 1 || !strings.Contains(why, "so many") {
 		t.Errorf("%d rows, %+v, %s", len(small), s.counts, why)
 	}
 }

@@ -239,7 +239,8 @@ func (r *Executor) push(c *pipeCursor, action journalAction) (late, skipped bool
 		r.takenWork += r.metered.TakeWork(int(c.source))
 	}
 	late, why := r.op.Dropped()
-	if why = cmp.Or(why, r.unwritable); late {
+	why = cmp.Or(why, r.unwritable)
+	if late {
 		r.addLetter(c, "late")
 	} else if why != nil {
 		r.noteSkipped(c, why)

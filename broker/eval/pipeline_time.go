@@ -98,7 +98,8 @@ func (r *Executor) catchUp(c *pipeCursor) (moved bool, err error) {
 		ms = min(max(ms, min(c.placeMs, s.promisedMs), r.waitedOut(s, s.reachedMs)), s.limitMs)
 	}
 	latest := r.latest()[s.index]
-	if dueMs, due := r.windows.NextDue(s.index); ms <= latest || (latest != noTime && r.paced == nil && (!due || ms < dueMs)) {
+	dueMs, due := r.windows.NextDue(s.index)
+	if ms <= latest || (latest != noTime && r.paced == nil && (!due || ms < dueMs)) {
 		return false, nil
 	}
 	return true, r.logAdvance(s.index, ms)

@@ -77,7 +77,8 @@ func TestTheClockLeavesOwnTimestampsAlone(t *testing.T) {
 		t.Errorf("%+v, %q; it waits for %s", r, s.rows, s.waits())
 	}
 	s.restart()
-	if s.drain(); s.rows != nil {
+	s.drain()
+	if s.rows != nil {
 		t.Error("a restart forgets whose timestamps they are")
 	}
 }
@@ -282,7 +283,8 @@ func TestAMessageWaitsForSilentPartitions(t *testing.T) {
 		}
 	}
 	*now += pipeSilenceMs
-	if s.drain(); s.counts.Late != 0 || s.counts.Scanned != 36 || len(s.rows) != 29 {
+	s.drain()
+	if s.counts.Late != 0 || s.counts.Scanned != 36 || len(s.rows) != 29 {
 		t.Errorf("%+v, %d rows; it waits for %s", s.counts, len(s.rows), s.waits())
 	}
 }
@@ -319,7 +321,8 @@ func TestAnInnerJoinWaitsForASideWithoutMessages(t *testing.T) {
 			TimeMs: startMs + 5000*uint64(i), Stamps: record.OwnStamps, Value: []byte(timed(i, i+1)[0]),
 		})
 	}
-	if s.drain(); len(s.rows) != 10 {
+	s.drain()
+	if len(s.rows) != 10 {
 		t.Errorf("%d rows, %+v", len(s.rows), s.counts)
 	}
 }
@@ -349,13 +352,15 @@ func TestAMessageOfAnOlderReleaseIsNotTakenForTheServers(t *testing.T) {
 	f.produceTo("l", 0, `{}`)
 	*now += 3600e3
 	s.age(time.Hour)
-	if s.drain(); s.rows != nil || !strings.Contains(s.waits(), "who stamped") {
+	s.drain()
+	if s.rows != nil || !strings.Contains(s.waits(), "who stamped") {
 		t.Errorf("%q; it waits for %s", s.rows, s.waits())
 	}
 	f.stamps = record.ServerStamps
 	f.produceTo("l", 0, `{}`)
 	*now += 2000
-	if s.drain(); len(s.rows) != 2 {
+	s.drain()
+	if len(s.rows) != 2 {
 		t.Errorf("%q; it waits for %s", s.rows, s.waits())
 	}
 }

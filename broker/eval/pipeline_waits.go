@@ -67,11 +67,13 @@ func (w timeWait) String() string {
 	case waitTime:
 		return fmt.Sprintf("the time of %q to reach %s", w.input, at)
 	case waitAhead:
-		return fmt.Sprintf("the server's clock to reach %s; the times in %q are ahead of it by more than %s", at, w.input, ahead)
+		return fmt.Sprintf("the server's clock to reach %s; the times in %q are ahead of it by more than %s",
+			at, w.input, ahead)
 	case waitMessage:
 		return fmt.Sprintf("a message in %q with a time of %s or later; %s one", w.input, at, advice)
 	case waitStamps:
-		return fmt.Sprintf("a message in %q, since the log does not say who stamped the last one; %s one", w.input, advice)
+		return fmt.Sprintf("a message in %q, since the log does not say who stamped the last one; %s one",
+			w.input, advice)
 	case waitOtherSide:
 		return fmt.Sprintf("a message in %q with a time of %s or later, before it reads more of the other side; %s one",
 			w.input, at, advice)

@@ -254,7 +254,7 @@ func (p *Plan) Keeps(env *Env, old *Plan, mayRebuild bool) (bool, error) {
 		how = "add WITH (open_windows = 'discard') after INTO and its topic"
 	}
 	return false, problem.PipelineConflict.With(
-		"the open windows cannot be kept: %v; to drop them, and have those of the new definition built from the log, %s",
+		"the open windows cannot be kept: %v; to drop them, and build the new ones from the log, %s",
 		err, how)
 }
 

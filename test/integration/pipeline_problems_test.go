@@ -140,8 +140,8 @@ func TestTheAdviceForAFailedPipelineWorks(t *testing.T) {
 		c.expect(200, fmt.Sprintf(`POST /broker/topics/left/produce?ts_ms=1 {"k":%d}`, i))
 	}
 	c.expect(200, `POST /broker/topics/left/produce?ts_ms=5000 {"k":0}`)
-	c.expect(201, `POST /broker/sql CREATE PIPELINE p INTO out AS SELECT lpad(k::VARCHAR, 2000000, 'x') AS s FROM "left" `+
-		`GROUP BY k, TUMBLE(_time, INTERVAL '1 second') ORDER BY count(*)`)
+	c.expect(201, `POST /broker/sql CREATE PIPELINE p INTO out AS SELECT lpad(k::VARCHAR, 2000000, 'x') AS s `+
+		`FROM "left" GROUP BY k, TUMBLE(_time, INTERVAL '1 second') ORDER BY count(*)`)
 	awaitProblems(t, s.Addr, "pipeline single the pipeline p has failed: ")
 	c.awaitText("GET /admin/problems", "ayder pipeline resume p --skip-message")
 	c.awaitText("GET"+p, `"can_skip":true`)

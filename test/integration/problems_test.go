@@ -121,7 +121,8 @@ func TestAPipelineThatIsHeldUpIsAProblem(t *testing.T) {
 	c.MustDo(t, "POST", "/broker/topics", `{"name":"in"}`)
 	const table = `{"name":"t","compact":true}`
 	c.MustDo(t, "POST", "/broker/topics", table)
-	c.MustDo(t, "POST", "/broker/sql", `CREATE PIPELINE copy INTO out AS SELECT t.a FROM "in" i JOIN TABLE t ON t._key = i.a`)
+	c.MustDo(t, "POST", "/broker/sql",
+		`CREATE PIPELINE copy INTO out AS SELECT t.a FROM "in" i JOIN TABLE t ON t._key = i.a`)
 	c.MustDo(t, "DELETE", "/broker/topics/t", "")
 	c.MustProduce(t, "in", 0, []byte(`{"a":1}`))
 	awaitProblems(t, s.Addr, `pipeline single the pipeline copy is held up: topic "t"`)
