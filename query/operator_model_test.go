@@ -58,7 +58,8 @@ type twins struct {
 	rng      *rand.Rand
 	of       definition
 	ops      [2]Operator
-	upgraded bool
+	upgraded bool // from a release that logged whole states
+	switched bool // to today's rules
 }
 
 func newTwins(t *testing.T, rng *rand.Rand, d definition) *twins {
@@ -75,6 +76,15 @@ func (w *twins) upgrade() {
 	w.upgraded = true
 	shareCells(w.ops[0], true)
 	w.restore()
+}
+
+// switchRules calls Upgrade.
+func (w *twins) switchRules() {
+	w.upgrade()
+	w.switched = true
+	for _, op := range w.ops {
+		AsWindowed(op).Upgrade()
+	}
 }
 
 func (w *twins) restore() {
@@ -186,6 +196,9 @@ type windowModel struct {
 	open    []*modelWindow
 	newest  int64
 	horizon int64
+
+	switched bool           // to today's rules
+	closed   []*modelWindow // since then
 }
 
 type modelWindow struct {
@@ -203,19 +216,17 @@ func (m *windowModel) add(values []Value, ts int64) (late bool) {
 		return m.addToSession(string(key), string(former), values, ts)
 	}
 	w := &m.q.window
-	covered := false
-	added := false
 	for start := ts - w.size + 1; start <= ts; start++ {
 		if start%w.advance != 0 {
 			continue
 		}
-		covered = true
 		if start+w.size > m.horizon {
 			m.feed(cmp.Or(m.find(string(former), start), m.find(string(key), start)), string(key), start, values)
-			added = true
+		} else {
+			late = true
 		}
 	}
-	return covered && !added
+	return late
 }
 
 func (m *windowModel) find(key string, start int64) *modelWindow {
@@ -243,8 +254,15 @@ func (m *windowModel) feed(w *modelWindow, key string, start int64, values []Val
 }
 
 func (m *windowModel) addToSession(key, former string, values []Value, ts int64) (late bool) {
+	missed := slices.ContainsFunc(m.closed, func(w *modelWindow) bool { return w.key == key && ts < w.end })
 	if slices.ContainsFunc(m.open, func(w *modelWindow) bool { return w.key == former && ts < w.end }) {
 		key = former
+	}
+	inside := slices.ContainsFunc(m.open, func(w *modelWindow) bool {
+		return w.key == key && w.start <= ts && ts < w.end
+	})
+	if m.switched && !inside && (missed || ts+m.q.window.size <= m.horizon) {
+		return true
 	}
 	slices.SortFunc(m.open, compareModelWindows(m.q))
 	gap := m.q.window.size
@@ -284,6 +302,9 @@ func (m *windowModel) advance(ms int64) (rows []string) {
 	slices.SortFunc(m.open, compareModelWindows(m.q))
 	for ; len(m.open) > 0 && m.open[0].end <= m.horizon; m.open = m.open[1:] {
 		w := m.open[0]
+		if m.switched {
+			m.closed = append(m.closed, w)
+		}
 		row := m.q.appendGroup([]byte("{"), []byte(w.key))
 		row = fmt.Appendf(row, `,"window_start_ms":%d,"window_end_ms":%d`, w.start, w.end)
 		for i, measure := range m.q.measures {
@@ -342,10 +363,15 @@ func TestWindowsFollowTheirModel(t *testing.T) {
 		q := modelQuery(t, window, rng.IntN(40), &table)
 		model := &windowModel{q: q, newest: -timeMsMax, horizon: math.MinInt64}
 		w, upgradeAt := newTwins(t, rng, q), rng.IntN(200)-50
+		switchAt := max(upgradeAt, 0) + pick(rng, 0, rng.IntN(150), 300)
 		now, late := rng.Int64N(400)-300, uint64(0)
 		for step := range 300 {
 			if step >= upgradeAt {
 				w.upgrade()
+			}
+			if step == switchAt {
+				w.switchRules()
+				model.switched = true
 			}
 			var got, want []string
 			switch n := rng.IntN(100); {
@@ -356,7 +382,7 @@ func TestWindowsFollowTheirModel(t *testing.T) {
 				w.replace(model.q)
 			case n < 4 && model.newest > -timeMsMax:
 				now = model.newest - rng.Int64N(80)
-				model.newest, model.horizon = now, now-model.q.window.lateness
+				model.newest, model.horizon, model.closed = now, now-model.q.window.lateness, nil
 				w.rewind(0, now)
 			case n < 10:
 				now += pick[int64](rng, 0, 10, 100)
@@ -457,12 +483,16 @@ func TestJoinsFollowTheirModel(t *testing.T) {
 		all := joinData(rng, 1+rng.IntN(150), rng.Int64N(120), 1+rng.Int64N(10))
 		w := newTwins(t, rng, j)
 		upgradeAt := rng.IntN(100) - 50
+		switchAt := max(upgradeAt, 0) + pick(rng, 0, rng.IntN(100), len(all))
 		rewinds := rng.IntN(4) == 0
 		clock := joinClock{map[int]int64{}, math.MinInt64}
 		var rows []string
 		for i, r := range all {
 			if i >= upgradeAt {
 				w.upgrade()
+			}
+			if i == switchAt {
+				w.switchRules()
 			}
 			side, m := int(r.side), r.Message
 			if upgradeAt <= 0 { // the same order, by topics
@@ -485,7 +515,7 @@ func TestJoinsFollowTheirModel(t *testing.T) {
 			if !stray {
 				clock.advance(j, side, r.timeMs())
 			}
-			r.late = r.timeMs() < clock.horizon
+			r.late = r.timeMs() < clock.horizon || (w.switched && missesPartner(r, all[:i], j, rows))
 			if late, why := w.ops[1].Dropped(); (late != r.late && !rewinds) || why != nil {
 				t.Fatalf("message %d is late: %t, want %t (%v)", i, late, r.late, why)
 			}
@@ -498,6 +528,21 @@ func TestJoinsFollowTheirModel(t *testing.T) {
 		if got, want := joinRowNames(rows), modelJoin(all, j); !rewinds && !slices.Equal(got, want) {
 			t.Errorf("rows are\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 		}
+	})
+}
+
+// missesPartner reports whether r is in reach of an earlier message that has a row without a partner.
+func missesPartner(r *joinRecord, earlier []*joinRecord, j *Join, rows []string) bool {
+	return slices.ContainsFunc(earlier, func(o *joinRecord) bool {
+		if o.side == r.side || o.key != r.key || r.key == "" || gap(o, r) > j.sizeMs {
+			return false
+		}
+		var alone modelRow
+		alone[o.side] = o
+		shown := fmt.Sprintf(`{"p":%d,"o":%d}`, o.Partition, o.Offset)
+		return slices.ContainsFunc(rows, func(row string) bool {
+			return strings.Contains(row, shown) && joinRowNames([]string{row})[0] == alone.String()
+		})
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ayder/query"
+	"ayder/test/testkit"
 )
 
 // numbered returns n messages. Each %[1]d in the format is the message's number.
@@ -185,7 +186,8 @@ func TestThePairsOfOneMessageDoLimitedWorkInAPipeline(t *testing.T) {
 		push := func(source, key, ms, count int) (err error) {
 			m := query.Message{Value: fmt.Appendf(nil, `{"k":%d,"at":%d,"s":%q}`, key, ms, long[source*len(long):])}
 			for i := 0; i < count && err == nil; i++ {
-				err = op.Push(source, &m, func(query.Row) {})
+				testkit.Must(t, op.Push(source, &m, func(query.Row) {}))
+				_, err = op.Dropped()
 			}
 			return err
 		}
