@@ -121,7 +121,7 @@ func (a *aggregation) spread() int64 {
 	return 1
 }
 
-// add takes a message's values. It is late if a window that it belongs to is closed, and then goes only into the others.
+// add takes a message's values. It is late if one of its windows is closed, and then goes only into the others.
 func (a *aggregation) add(values []Value, ts int64) (late bool) {
 	if !a.sharesCells {
 		clear(a.clones)
@@ -334,14 +334,12 @@ func (a *aggregation) addToSession(values []Value, ts int64) (late bool) {
 		id = a.find(a.groups.hash(a.key), a.key)
 		c = a.sessionAfter(id, ts)
 	}
-	if ts < a.horizon && a.sessions.guarded && (c == none || ts < s.at(c).first) &&
-		(ts+gap <= a.horizon || a.sessions.endsAfter(a.key, ts)) {
+	begins := c == none || s.at(c).first-ts >= gap
+	if (begins && ts+gap <= a.horizon) || a.missesSession(c, ts) {
 		return true
 	}
-	if c == none || s.at(c).first-ts >= gap {
-		if ts+gap <= a.horizon {
-			return true
-		}
+	a.sessions.earliestMs = min(a.sessions.earliestMs, ts)
+	if begins {
 		if id == none {
 			id = a.groupOf(a.key)
 		}

@@ -67,6 +67,9 @@ func (o *queryOperator) MemoryBytes() int {
 // Shrink implements Operator.
 func (o *queryOperator) Shrink() {
 	o.clock = nil
+	if o.groups != nil { // time alone forgets them
+		o.groups.sessions.shrink()
+	}
 	if !o.worked {
 		return
 	}
@@ -329,8 +332,9 @@ func (o *queryOperator) rowOf(g *group) Row {
 
 // Upgrade implements Windowed.
 func (o *queryOperator) Upgrade() bool {
-	s := &o.groups.sessions
-	changed := o.q.window.sessions() && !s.guarded
-	s.guarded = s.guarded || changed
-	return changed
+	if o.groups.sessions.guarded || !o.q.window.sessions() {
+		return false
+	}
+	o.groups.sessions.guarded = true
+	return true
 }

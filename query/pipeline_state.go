@@ -159,7 +159,7 @@ func (o *queryOperator) Save() func([]byte, int) ([]byte, bool) {
 		if !begun {
 			b, begun = o.appendHead(b), true
 			if a != nil {
-				id, closed = a.groupAfter(none), a.sessions.queue
+				id, closed = a.groupAfter(none), a.sessions.remembered()
 			}
 		}
 		for id != none || len(members) > 0 {
@@ -199,7 +199,7 @@ func (o *queryOperator) appendHead(b []byte) []byte {
 		b = binary.AppendUvarint(b, uint64(a.cells.count))
 	}
 	if guarded {
-		b = binary.AppendUvarint(b, uint64(len(o.groups.sessions.queue)))
+		b = binary.AppendUvarint(b, uint64(len(o.groups.sessions.remembered())))
 	}
 	return b
 }
@@ -262,7 +262,7 @@ func (o *queryOperator) StateBytes() int {
 		return n
 	}
 	n += varintBytes(a.horizon) + uvarintBytes(a.arrivals) + uvarintBytes(uint64(a.cells.count))
-	if closed := len(a.sessions.queue); a.sessions.guarded {
+	if closed := len(a.sessions.remembered()); a.sessions.guarded {
 		n += uvarintBytes(uint64(closed)) + closed*closedSessionBytes
 	}
 	n += a.keys.used + a.keys.used/127 // a long key's length takes more than the byte that each cell has for it

@@ -219,8 +219,8 @@ func (a *aggregation) closeNext() {
 	s, w := &a.cells, &a.q.window
 	id := a.takeNext()
 	g := a.groups.at(id)
-	if a.sessions.guarded {
-		a.sessions.add(hashOfKey(a.keys.get(g.key)), g.end)
+	if a.continuous && w.sessions() {
+		a.noteClosed(g)
 	}
 	shared := false // with the window after this one
 	for i, c := range a.near {

@@ -2,6 +2,7 @@ package query
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -11,15 +12,16 @@ import (
 // closedSessions remembers for one more gap which sessions a pipeline has closed. A message that belongs to one of them
 // is late, and must not begin a second session that overlaps it. Older messages are late anyway.
 type closedSessions struct {
-	guarded bool            // see Windowed.Upgrade
-	queue   []closedSession // in the order of closing
+	guarded   bool            // see Windowed.Upgrade
+	queue     []closedSession // in the order of closing
+	forgotten int             // at its head
 
 	// Only a message behind the watermark asks, so the index is made when one comes.
 	latest  map[uint64]int64 // end, by key
 	indexed int              // of queue
 
-	earliestMs int64 // see earliestStart
-	untilLook  int32
+	earliestMs int64 // no session that is open, or still to come, starts before: see earliestStart
+	untilLook  int32 // sessions that close before earliestMs is found anew
 }
 
 type closedSession struct {
@@ -37,10 +39,30 @@ func hashOfKey(key []byte) uint64 { return xxhash.Sum64(key) }
 
 func (s *closedSessions) add(key uint64, endMs int64) {
 	s.queue = append(s.queue, closedSession{key, endMs})
-	s.untilLook = max(s.untilLook-1, 0)
 }
 
-// endsAfter reports whether a closed session of a group ends after ms.
+// noteClosed is told of each session of a pipeline that closes.
+func (a *aggregation) noteClosed(g *group) {
+	s := &a.sessions
+	s.untilLook = max(s.untilLook-1, 0)
+	if s.guarded && g.end > a.horizon-a.q.window.size {
+		s.add(hashOfKey(a.keys.get(g.key)), g.end)
+	}
+}
+
+// missesSession reports whether a message of the group at hand may belong to a closed session. c is the first open one
+// that ends after ts, or none.
+func (a *aggregation) missesSession(c int32, ts int64) bool {
+	if !a.sessions.guarded || ts >= a.horizon || (c != none && ts >= a.cells.at(c).first) {
+		return false
+	}
+	return ts+a.q.window.size <= a.horizon || a.sessions.endsAfter(a.key, ts)
+}
+
+// remembered are those that were not forgotten.
+func (s *closedSessions) remembered() []closedSession { return s.queue[s.forgotten:] }
+
+// endsAfter reports whether a closed session of a group ends after ms, which is later than all that were forgotten.
 func (s *closedSessions) endsAfter(key []byte, ms int64) bool {
 	if s.latest == nil {
 		s.latest = map[uint64]int64{}
@@ -53,27 +75,26 @@ func (s *closedSessions) endsAfter(key []byte, ms int64) bool {
 	return ok && endMs > ms
 }
 
-// forget drops those that end at ms or before.
+// forget drops those that end at ms or before. Their memory is used again when they are half of the queue.
 func (s *closedSessions) forget(ms int64) {
-	for len(s.queue) > 0 && s.queue[0].endMs <= ms {
-		if c := s.queue[0]; s.indexed > 0 {
-			if s.latest[c.key] == c.endMs {
-				delete(s.latest, c.key)
-			}
-			s.indexed--
-		}
-		s.queue = s.queue[1:]
+	for s.forgotten < len(s.queue) && s.queue[s.forgotten].endMs <= ms {
+		s.forgotten++
 	}
-	if s.indexed == 0 {
-		s.latest = nil
+	if 2*s.forgotten > len(s.queue) {
+		s.queue = slices.Delete(s.queue, 0, s.forgotten)
+		s.forgotten, s.indexed, s.latest = 0, 0, nil
 	}
-	if len(s.queue) == 0 {
-		s.queue = nil
+}
+
+func (s *closedSessions) shrink() {
+	if kept := s.remembered(); (footprint{s.memoryBytes(), len(kept) * closedSessionBytes}).isSparse() {
+		s.queue = append([]closedSession(nil), kept...)
+		s.forgotten, s.indexed, s.latest = 0, 0, nil
 	}
 }
 
 func (s *closedSessions) memoryBytes() int {
-	return cap(s.queue)*closedSessionBytes + s.indexed*indexedSessionBytes
+	return cap(s.queue)*closedSessionBytes + len(s.latest)*indexedSessionBytes
 }
 
 func (c closedSession) appendTo(b []byte) []byte {
