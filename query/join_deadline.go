@@ -47,25 +47,29 @@ func (j *joiner) settle(slot int32) bool {
 	return true
 }
 
-// missesDeadline reports whether e would be the partner of a message that has its row without one.
-func (j *joiner) missesDeadline(e *joinEntry, r *sideReader) bool {
+// missesDeadline reports whether e would be the partner of a message that has its row without one. If ok is
+// false, proceeds has ended the search.
+func (j *joiner) missesDeadline(e *joinEntry, r *sideReader) (missed, ok bool) {
 	if !j.deadlines || !j.outer[1-e.side] || e.timeMs >= j.horizon+j.sizeMs {
-		return false
+		return false, true
 	}
 	g := j.buf.find(j.buf.hash(r.key), r.key)
 	if g == none {
-		return false
+		return false, true
 	}
 	shown := r.render(j.missingEmpty)
 	for slot := j.buf.from(g, 1-e.side, e.timeMs-j.sizeMs); slot != none; slot = j.buf.after(slot) {
 		switch o := j.buf.entries.at(slot); {
 		case o.timeMs > e.timeMs+j.sizeMs:
-			return false
-		case o.reported && (j.accepts == nil || j.accepts(j.pairOf(e, shown, slot))):
-			return true
+			return false, true
+		case !o.reported:
+		case j.accepts == nil || j.accepts(j.pairOf(e, shown, slot)):
+			return true, true
+		case j.proceeds != nil && !j.proceeds():
+			return false, false
 		}
 	}
-	return false
+	return false, true
 }
 
 // reschedule orders the heap by the deadlines of the present definition. Messages that were put off keep their place.

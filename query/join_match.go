@@ -124,13 +124,23 @@ func (j *joiner) push(side uint8, m *Message) bool {
 		return true
 	case !r.keyed:
 		return j.emitUnmatched(&e, r.key, r.render(j.missingEmpty))
-	case j.missesDeadline(&e, r):
-		j.noteLate(side)
-		return true
-	case j.once:
-		return j.wait(&e, r) && (!j.deadlines || j.finalizeDue())
 	}
-	return j.probeAndInsert(&e, r) && (!j.deadlines || j.finalizeDue()) // its own deadline may have passed
+	return j.admit(&e, r)
+}
+
+// admit takes a message that has a key, and is not behind the horizon. False: emit had no space.
+func (j *joiner) admit(e *joinEntry, r *sideReader) bool {
+	missed, ok := j.missesDeadline(e, r)
+	switch {
+	case !ok:
+	case missed:
+		j.noteLate(e.side)
+	case j.once:
+		ok = j.wait(e, r)
+	default:
+		ok = j.probeAndInsert(e, r)
+	}
+	return ok && (!j.awaitsDeadline(e) || j.finalizeDue()) // its own deadline may have passed
 }
 
 func (j *joiner) skip(side uint8, m *Message, why error) {

@@ -12,8 +12,10 @@ type joinOperator struct {
 	row    []byte
 	key    []byte
 	out    func(Row)
-	bytes  int   // of rows that the message at hand gave
-	why    error // for which emit ends its pairs
+
+	bytes     int   // of the rows of this Push or Advance
+	pairBytes int   // of those that are pairs of the message at hand
+	why       error // for which emit ends its pairs
 
 	clocks   [2]Clock // nil until they are needed
 	worked   bool     // since the last Shrink
@@ -78,25 +80,33 @@ func (o *joinOperator) Adopt(old Operator) {
 
 // Push implements Operator.
 func (o *joinOperator) Push(source int, m *Message, emit func(Row)) error {
+	o.take(source, m, emit)
+	return nil
+}
+
+func (o *joinOperator) take(source int, m *Message, emit func(Row)) {
 	o.out = emit
-	o.bytes = 0
+	o.bytes, o.pairBytes = 0, 0
 	o.worked = true
 	o.why = errPushedBytes
 	if !o.push(uint8(source), m) { // the pairs that it has so far stay
 		o.skip(uint8(source), m, o.why)
 	}
 	o.counted[source].note(o.readers[source].values, false)
-	return nil
 }
 
 // Advance implements Windowed.
 func (o *joinOperator) Advance(source int, ms int64, emit func(Row)) error {
+	o.moveTo(source, ms, emit)
+	return nil
+}
+
+func (o *joinOperator) moveTo(source int, ms int64, emit func(Row)) {
 	o.out = emit
 	o.bytes = 0
 	o.worked = true
 	o.advance(uint8(source), ms)
 	o.finalizeDue()
-	return nil
 }
 
 // NextDue implements Windowed. It goes by the first message to be finalized, even if only a later one will give a row.
@@ -144,11 +154,16 @@ func (o *joinOperator) emitRow(p *pair) bool {
 	return o.give(p, Row{Key: o.key, JSON: o.row, TooLarge: len(o.row) > pushedBytesMax})
 }
 
-// give adds the times to p's row and passes it on, unless the message at hand has made too many.
+// give adds the times to p's row and passes it on, unless the message at hand has made too many. Its first
+// pair always passes, so that one large row is not taken for many.
 func (o *joinOperator) give(p *pair, row Row) bool {
-	if o.bytes += len(row.JSON); o.bytes > pushedBytesMax && o.probing {
-		return false
+	if o.probing {
+		if o.pairBytes > 0 && o.pairBytes+len(row.JSON) > pushedBytesMax {
+			return false
+		}
+		o.pairBytes += len(row.JSON)
 	}
+	o.bytes += len(row.JSON)
 	row.TimeMs, row.SinceMs = uint64(max(0, p.timeMs())), Pair
 	if !p.sides[leftSide].present || !p.sides[rightSide].present {
 		row.SinceMs = p.timeMs() - o.sizeMs

@@ -142,6 +142,9 @@ func newSelectJoinOperator(p *Program, rest *queryOperator) *selectJoinOperator 
 func (o *selectJoinOperator) windowsLagMs() int64 { return o.waitMs(o.side) }
 
 func (o *selectJoinOperator) takePair(p *pair) bool {
+	if o.probing && !o.withinWork() { // not after the row, or the joiner would take it as not made
+		return false
+	}
 	rest := o.rest
 	rest.worked = true
 	rest.sql.readPair(p)
@@ -161,10 +164,10 @@ func (o *selectJoinOperator) takePair(p *pair) bool {
 			return false
 		}
 	}
-	if !p.sides[leftSide].present || !p.sides[rightSide].present { // time has made this row, not the message at hand
+	if !o.probing { // time has made this row, not the message at hand
 		o.workBefore = o.work()
 	}
-	return o.withinWork()
+	return true
 }
 
 // pushedWorkMax bounds the work on the pairs of one message, for which other pipelines wait. It is not a time, so that
@@ -178,7 +181,7 @@ func (o *selectJoinOperator) work() int { return o.rest.sql.pairsWork + o.rest.s
 
 // withinWork reports whether the message at hand may have another pair.
 func (o *selectJoinOperator) withinWork() bool {
-	if o.work()-o.workBefore <= pushedWorkMax || !o.probing {
+	if o.work()-o.workBefore <= pushedWorkMax {
 		return true
 	}
 	o.why = errPushedWork
@@ -188,11 +191,11 @@ func (o *selectJoinOperator) withinWork() bool {
 // Push implements Operator.
 func (o *selectJoinOperator) Push(source int, m *Message, emit func(Row)) error {
 	o.workBefore, o.missed = o.work(), false
-	err := o.joinOperator.Push(source, m, emit)
+	o.take(source, m, emit)
 	if o.missed && !o.lastDrop.late && o.lastDrop.why == nil {
 		o.noteLate(uint8(source))
 	}
-	return o.follow(err, emit)
+	return o.follow(emit)
 }
 
 // PushStray implements Windowed.
@@ -204,13 +207,14 @@ func (o *selectJoinOperator) PushStray(source int, m *Message, emit func(Row)) e
 
 // Advance implements Windowed.
 func (o *selectJoinOperator) Advance(source int, ms int64, emit func(Row)) error {
-	return o.follow(o.joinOperator.Advance(source, ms, emit), emit)
+	o.moveTo(source, ms, emit)
+	return o.follow(emit)
 }
 
 // follow closes the windows that the join has passed.
-func (o *selectJoinOperator) follow(err error, emit func(Row)) error {
-	if err != nil || o.rest.groups == nil || o.horizon == math.MinInt64 {
-		return err
+func (o *selectJoinOperator) follow(emit func(Row)) error {
+	if o.rest.groups == nil || o.horizon == math.MinInt64 {
+		return nil
 	}
 	o.finalizeDue() // after Adopt with less lateness, a late message may have moved the horizon
 	return o.rest.Advance(0, o.horizon+o.sizeMs-o.windowsLagMs(), emit)

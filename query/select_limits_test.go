@@ -202,3 +202,59 @@ func TestThePairsOfOneMessageDoLimitedWorkInAPipeline(t *testing.T) {
 		}
 	}
 }
+
+// costlyPair is true, and counts as 80 MB of work if a.s has 100 kB.
+const costlyPair = "NOT regexp_matches(concat(a.s, b.s), '^b{100}')"
+
+func pushWithText(t *testing.T, op query.Operator, source, id, ms, textBytes int, emit func(query.Row)) {
+	value := fmt.Appendf(nil, `{"id":%d,"k":1,"at":%d,"s":%q}`, id, ms, strings.Repeat("a", textBytes))
+	testkit.Must(t, op.Push(source, &query.Message{Offset: uint64(id), Value: value}, emit))
+}
+
+func TestThePartnersOfASkippedMessageHaveOneRowEach(t *testing.T) {
+	op := shop.operator(t, "SELECT a.id FROM t a LEFT JOIN t b ON a.k = b.k AND "+
+		"b.at BETWEEN a.at AND a.at + INTERVAL '1 second' WHERE "+costlyPair)
+	rows := 0
+	emit := func(query.Row) { rows++ }
+	for id := range 50 {
+		pushWithText(t, op, 0, id, 0, 100_000, emit)
+	}
+	pushWithText(t, op, 1, 0, 0, 0, emit)
+	_, why := op.Dropped()
+	for source := range 2 {
+		testkit.Must(t, query.AsWindowed(op).Advance(source, 9000, emit))
+	}
+	if why == nil || rows != 50 {
+		t.Errorf("%d rows; skipped: %v", rows, why)
+	}
+}
+
+func TestTheSearchForAMissedPartnerDoesLimitedWork(t *testing.T) {
+	op := shop.operator(t, "SELECT a.id FROM t a LEFT JOIN t b ON a.k = b.k AND "+
+		"b.at BETWEEN a.at AND a.at + INTERVAL '1 second' AND NOT "+costlyPair)
+	w, drop := query.AsWindowed(op), func(query.Row) {}
+	w.Upgrade()
+	for id := range 100 {
+		pushWithText(t, op, 0, id, 0, 100_000, drop)
+	}
+	for source := range 2 {
+		testkit.Must(t, w.Advance(source, 1001, drop))
+	}
+	pushWithText(t, op, 1, 0, 500, 0, drop)
+	late, why := op.Dropped()
+	if work := op.(query.Metered).TakeWork(1); work > 3<<29 || late || why == nil {
+		t.Errorf("%d bytes of work; late: %t, skipped: %v", work, late, why)
+	}
+}
+
+func TestARankedRowThatIsTooLargeKeepsItsTimes(t *testing.T) {
+	op := shop.operator(t, "SELECT max(s) AS a, max(s) AS b, max(s) AS c FROM t "+
+		"GROUP BY TUMBLE(at, INTERVAL '1 second') ORDER BY count(*)")
+	var rows []query.Row
+	emit := func(r query.Row) { rows = append(rows, query.Row{TooLarge: r.TooLarge, SinceMs: r.SinceMs}) }
+	pushWithText(t, op, 0, 0, 5000, 6<<20, emit)
+	pushWithText(t, op, 0, 1, 9000, 0, emit)
+	if len(rows) != 1 || !rows[0].TooLarge || rows[0].SinceMs != 5000 {
+		t.Errorf("%+v", rows)
+	}
+}

@@ -102,7 +102,8 @@ func (o *queryOperator) closeSelect() error {
 			row := o.rowOfNext()
 			row.Key = c.row.messageKey(row.Key, &o.key)
 			if c.window.add(c.row.projection, row) != nil {
-				tooLarge = append(tooLarge, rankedRow{Row: Row{TimeMs: row.TimeMs, TooLarge: true}})
+				row.Key, row.TooLarge = nil, true
+				tooLarge = append(tooLarge, rankedRow{Row: row})
 			}
 		}
 		if c.window.seenBytes > c.window.bytesMax {
