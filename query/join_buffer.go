@@ -56,6 +56,7 @@ type joinBuffer struct {
 	waiting     int32    // messages
 	unmatched   [2]int32 // of those, by side
 	savedBytes  int      // of those in a saved state, at most
+	longestMs   int64    // the most that a message has been due after its time, since the heap was empty
 }
 
 func newJoinBuffer() joinBuffer {
@@ -223,6 +224,10 @@ func (b *joinBuffer) earlier(x, y joinDue) bool {
 
 // push puts a message into the heap.
 func (b *joinBuffer) push(d joinDue) {
+	if b.due.len == 0 {
+		b.longestMs = 0
+	}
+	b.longestMs = max(b.longestMs, d.dueMs-b.entries.at(d.slot).timeMs)
 	i := b.due.push(d)
 	for i > 0 {
 		parent := (i - 1) / 2

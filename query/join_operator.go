@@ -164,12 +164,20 @@ func (o *joinOperator) give(p *pair, row Row) bool {
 		o.pairBytes += len(row.JSON)
 	}
 	o.bytes += len(row.JSON)
-	row.TimeMs, row.SinceMs = uint64(max(0, p.timeMs())), Pair
-	if !p.sides[leftSide].present || !p.sides[rightSide].present {
-		row.SinceMs = p.timeMs() - o.sizeMs
-	}
+	row.TimeMs, row.SinceMs = uint64(max(0, p.timeMs())), o.sinceMs(p)
 	o.out(row)
 	return true
+}
+
+// sinceMs is Row.SinceMs. With dedupe_once it covers the rivals of the row's messages, but not their rivals in turn.
+func (o *joinOperator) sinceMs(p *pair) int64 {
+	switch l, r := &p.sides[leftSide], &p.sides[rightSide]; {
+	case !l.present || !r.present:
+		return p.timeMs() - o.sizeMs
+	case o.once:
+		return min(l.timeMs, r.timeMs) - o.sizeMs
+	}
+	return Pair
 }
 
 // Counts implements Counted. Matched are those that could find a partner.

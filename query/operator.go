@@ -102,7 +102,7 @@ type Windowed interface {
 	// RowTimes is for when all sources have reached ms, and all rows that are due by then were given.
 	RowTimes(ms int64) RowTimes
 	// NeedsFrom is the event time from which on messages make up the state at a watermark. If that has no bound, as with
-	// sessions, it is one that mostly suffices, and all is false.
+	// sessions and dedupe_once, it is one that mostly suffices, and all is false.
 	NeedsFrom(watermarkMs int64) (ms int64, all bool)
 	// Timing is the same text for operators whose rows are due at the same watermarks.
 	Timing() string

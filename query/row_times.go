@@ -158,8 +158,8 @@ func (o *joinOperator) RowTimes(ms int64) RowTimes {
 	rowMs, sideMs := watermark, [2]int64{}
 	for side := range sideMs {
 		sideMs[side] = watermark - o.waitMs(uint8(side))
-		if o.once { // a pair waits until no nearer partner can come, also for the neighbours of its messages
-			sideMs[side] = watermark - 3*o.sizeMs
+		if o.once { // a message may be put off for a chain of ever nearer neighbours, however long: see decide
+			sideMs[side] = watermark - o.sizeMs - max(o.sizeMs, o.buf.longestMs)
 		}
 		if o.outer[side] || o.once {
 			rowMs = min(rowMs, sideMs[side])
@@ -192,8 +192,14 @@ func (p *Program) sideOfTime(e *Expr) (side uint8, ok bool) {
 	return 0, false
 }
 
+// onceLookBackSizes is how many window sizes a chain of nearest neighbours may span, and still be rebuilt from the log.
+const onceLookBackSizes = 32
+
 // NeedsFrom implements Windowed.
 func (o *joinOperator) NeedsFrom(watermarkMs int64) (int64, bool) {
+	if o.once {
+		return watermarkMs - onceLookBackSizes*o.sizeMs, false
+	}
 	return watermarkMs - 2*o.sizeMs, true
 }
 
