@@ -212,7 +212,12 @@ func (b *joinBuffer) earlier(x, y joinDue) bool {
 	if x.dueMs != y.dueMs {
 		return x.dueMs < y.dueMs
 	}
-	e, f := b.entries.at(x.slot), b.entries.at(y.slot)
+	return b.winsTie(x.slot, y.slot)
+}
+
+// winsTie is apart from earlier so that the compiler inlines that.
+func (b *joinBuffer) winsTie(x, y int32) bool {
+	e, f := b.entries.at(x), b.entries.at(y)
 	if e.timeMs != f.timeMs {
 		return e.timeMs < f.timeMs
 	}
@@ -228,7 +233,11 @@ func (b *joinBuffer) push(d joinDue) {
 		b.longestMs = 0
 	}
 	b.longestMs = max(b.longestMs, d.dueMs-b.entries.at(d.slot).timeMs)
-	i := b.due.push(d)
+	b.raise(d, b.due.push(d))
+}
+
+// raise puts d into the vacant place i of the heap, or above it.
+func (b *joinBuffer) raise(d joinDue, i int32) {
 	for i > 0 {
 		parent := (i - 1) / 2
 		if !b.earlier(d, *b.due.at(parent)) {
@@ -241,19 +250,21 @@ func (b *joinBuffer) push(d joinDue) {
 }
 
 // pop takes the first out of the heap, which is not empty.
+//
+// The vacancy sinks to the bottom, and the last message rises from there. It mostly belongs near the bottom, so that
+// halves the comparisons.
 func (b *joinBuffer) pop() {
 	h := &b.due
 	last, i := h.pop(), int32(0)
-	for i < h.len/2 {
-		child := 2*i + 1
-		if child+1 < h.len && b.earlier(*h.at(child + 1), *h.at(child)) {
-			child++
+	for vacant := h.at(0); i < h.len/2; {
+		i = 2*i + 1
+		child := h.at(i)
+		if i+1 < h.len {
+			if other := h.at(i + 1); b.earlier(*other, *child) {
+				i, child = i+1, other
+			}
 		}
-		if !b.earlier(*h.at(child), last) {
-			break
-		}
-		*h.at(i) = *h.at(child)
-		i = child
+		*vacant, vacant = *child, child
 	}
-	*h.at(i) = last
+	b.raise(last, i)
 }
