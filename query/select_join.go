@@ -227,8 +227,9 @@ func (o *selectJoinOperator) NextDue(source int) (int64, bool) {
 		return ms, due
 	}
 	end, open := o.rest.NextDue(0)
-	end += o.windowsLagMs() + o.latenessMs
-	if o.rest.Pending() {
+	end += o.windowsLagMs()
+	overdue := end <= o.horizon+o.sizeMs // also after Upgrade, which shortens the lag
+	if end += o.latenessMs; overdue || o.rest.Pending() {
 		end = min(end, o.tallies[source].latestMs)
 	}
 	if open && end <= timeMsMax && (!due || end < ms) {
