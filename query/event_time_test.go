@@ -60,7 +60,8 @@ func (q *timedQuery) jsonWindows(t *testing.T, rng *rand.Rand) {
 
 func (q *timedQuery) jsonJoin(t *testing.T, rng *rand.Rand) {
 	size := rng.Int64N(20)
-	q.sources, q.boundMs, q.once = 2, [2]int64{size, size}, rng.IntN(2) == 0
+	q.sources, q.boundMs = 2, [2]int64{size, size}
+	q.once = rng.IntN(2) == 0
 	q.text = fmt.Sprintf(`{"left":{"topic":"l"},"right":{"topic":"r"},"on":{"left_key":"k","right_key":"k"},
 		"join":{"type":%q},"window":{"size_ms":%d,"allowed_lateness_ms":%d,"ts_field":"at"},
 		"emit":{"max_rows":100000},"dedupe_once":%t}`,
@@ -106,7 +107,8 @@ func (q *timedQuery) sqlWindows(t *testing.T, rng *rand.Rand) {
 func (q *timedQuery) sqlJoin(t *testing.T, rng *rand.Rand) {
 	least := oneOf(rng, 0, rng.Int64N(40)-25)
 	most := least + rng.Int64N(20)
-	q.sources, q.boundMs, q.grouped = 2, [2]int64{max(most, 0), max(-least, 0)}, rng.IntN(2) == 0
+	q.sources, q.boundMs = 2, [2]int64{max(most, 0), max(-least, 0)}
+	q.grouped = rng.IntN(2) == 0
 	from := fmt.Sprintf("FROM l a %s JOIN r b ON a.k = b.k AND b.at BETWEEN a.at + %s AND a.at + %s %s",
 		oneOf(rng, "INNER", "LEFT", "RIGHT", "FULL"), interval(least), interval(most),
 		oneOf(rng, "", "", "AND a.id % 3 <> b.id % 3", "AND a.id % 3 > 0", "AND b.id % 3 > 0"))
@@ -273,7 +275,8 @@ func TestOperatorsKeepTheirPromisesAboutEventTime(t *testing.T) {
 
 // run checks NextDue and RowTimes on the way, and that restarts have no effect.
 func (r *timedRun) run() {
-	t, op, twin := r.t, r.start(r.t), r.start(r.t)
+	t := r.t
+	op, twin := r.start(r.t), r.start(r.t)
 	w, promised := query.AsWindowed(op), map[string]int64{}
 	for i, s := range r.steps {
 		if i == r.upgradeAt {
@@ -359,7 +362,8 @@ func (r *timedRun) disturbed(op query.Operator) query.Operator {
 		next.Adopt(op)
 		return next
 	case 2:
-		next, save, saved := r.start(r.t), op.Save(), 0
+		next, save := r.start(r.t), op.Save()
+		saved := 0
 		for last := false; !last; {
 			var piece []byte
 			piece, last = save(nil, r.rng.IntN(200))

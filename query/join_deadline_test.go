@@ -30,7 +30,8 @@ func TestARebuildFindsAChainOfNearestPartners(t *testing.T) {
 		op, w := upgradedOperator(t, mustJoin(t, savedJoin+`,"dedupe_once":true}`))
 		emit := func(r Row) { last, text = r, string(r.JSON) }
 		for i, ms := range []int64{100, 101, 103, 106, 110, 115, 121, 128, 136, 145} {
-			if m := (Message{Offset: uint64(i), TimeMs: uint64(ms), Value: []byte(`{"k":1}`)}); ms >= fromMs {
+			m := Message{Offset: uint64(i), TimeMs: uint64(ms), Value: []byte(`{"k":1}`)}
+			if ms >= fromMs {
 				testkit.Must(t, op.Push(i%2, &m, emit))
 			}
 		}

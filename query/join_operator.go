@@ -210,7 +210,8 @@ func (o *joinOperator) Watermark(source int) (int64, bool) {
 
 // StartAt implements Windowed.
 func (o *joinOperator) StartAt(source int, watermarkMs int64) {
-	if t := &o.tallies[source]; watermarkMs >= -timeMsMax {
+	if watermarkMs >= -timeMsMax {
+		t := &o.tallies[source]
 		t.seen, t.latestMs = true, min(watermarkMs, timeMsMax)
 	}
 	if ms, ok := o.watermark(); ok {

@@ -95,14 +95,15 @@ type Windowed interface {
 	LatenessMs() int64
 
 	// Upgrade switches to today's rules, and reports whether they differ from those of 0.8.0 for this operator. A new
-	// operator has the old ones, because the steps of that release must be replayed as they ran. A save keeps the switch.
+	// operator has the old ones, because the steps of that release must be replayed as they ran. A save keeps the
+	// switch.
 	Upgrade() bool
 	// TimeName is the name of a source's event time in RowTimes. False: it is an expression.
 	TimeName(source int) (string, bool)
 	// RowTimes is for when all sources have reached ms, and all rows that are due by then were given.
 	RowTimes(ms int64) RowTimes
-	// NeedsFrom is the event time from which on messages make up the state at a watermark. If that has no bound, as with
-	// sessions and dedupe_once, it is one that mostly suffices, and all is false.
+	// NeedsFrom is the event time from which on messages make up the state at a watermark. If that has no bound, as
+	// with sessions and dedupe_once, it is one that mostly suffices, and all is false.
 	NeedsFrom(watermarkMs int64) (ms int64, all bool)
 	// Timing is the same text for operators whose rows are due at the same watermarks.
 	Timing() string

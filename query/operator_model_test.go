@@ -382,7 +382,8 @@ func TestWindowsFollowTheirModel(t *testing.T) {
 				w.replace(model.q)
 			case n < 4 && model.newest > -timeMsMax:
 				now = model.newest - rng.Int64N(80)
-				model.newest, model.horizon, model.closed = now, now-model.q.window.lateness, nil
+				model.newest, model.horizon = now, now-model.q.window.lateness
+				model.closed = nil
 				w.rewind(0, now)
 			case n < 10:
 				now += pick[int64](rng, 0, 10, 100)

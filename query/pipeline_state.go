@@ -262,7 +262,8 @@ func (o *queryOperator) StateBytes() int {
 		return n
 	}
 	n += varintBytes(a.horizon) + uvarintBytes(a.arrivals) + uvarintBytes(uint64(a.cells.count))
-	if closed := len(a.sessions.remembered()); a.sessions.guarded {
+	if a.sessions.guarded {
+		closed := len(a.sessions.remembered())
 		n += uvarintBytes(uint64(closed)) + closed*closedSessionBytes
 	}
 	n += a.keys.used + a.keys.used/127 // a long key's length takes more than the byte that each cell has for it

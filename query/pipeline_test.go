@@ -219,8 +219,8 @@ func TestLateMessages(t *testing.T) {
 		{`"size_ms":10`, []int64{5, 9, 3}, 0, 0},
 		{`"size_ms":10,"allowed_lateness_ms":5`, []int64{5, 14, 9, 15, 9}, 1, 1},
 		{`"type":"hopping","size_ms":10,"advance_ms":5`, []int64{5, 10, 9, 15, 9}, 2, 2}, // the first 9 misses one
-		{`"type":"hopping","size_ms":10,"advance_ms":20`, []int64{15, 35, 15}, 0, 0}, // between windows
-		{`"type":"session","gap_ms":10`, []int64{5, 15, 4, 6}, 1, 1},                 // 6 is near enough to 15
+		{`"type":"hopping","size_ms":10,"advance_ms":20`, []int64{15, 35, 15}, 0, 0},     // between windows
+		{`"type":"session","gap_ms":10`, []int64{5, 15, 4, 6}, 1, 1},                     // 6 is near enough to 15
 		{`"type":"session","gap_ms":10`, []int64{5, 14, 4}, 0, 0},
 	} {
 		f := runContinuous(t,

@@ -229,7 +229,8 @@ func (o *selectJoinOperator) NextDue(source int) (int64, bool) {
 	end, open := o.rest.NextDue(0)
 	end += o.windowsLagMs()
 	overdue := end <= o.horizon+o.sizeMs // also after Upgrade, which shortens the lag
-	if end += o.latenessMs; overdue || o.rest.Pending() {
+	end += o.latenessMs
+	if overdue || o.rest.Pending() {
 		end = min(end, o.tallies[source].latestMs)
 	}
 	if open && end <= timeMsMax && (!due || end < ms) {

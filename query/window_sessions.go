@@ -2,9 +2,8 @@ package query
 
 import (
 	"encoding/binary"
+	"hash/fnv"
 	"slices"
-
-	"github.com/cespare/xxhash/v2"
 
 	"ayder/internal/codec"
 )
@@ -35,7 +34,11 @@ const (
 )
 
 // hashOfKey is part of saved states, so it must not change.
-func hashOfKey(key []byte) uint64 { return xxhash.Sum64(key) }
+func hashOfKey(key []byte) uint64 {
+	h := fnv.New64a()
+	h.Write(key)
+	return h.Sum64()
+}
 
 func (s *closedSessions) add(key uint64, endMs int64) {
 	s.queue = append(s.queue, closedSession{key, endMs})
@@ -81,15 +84,18 @@ func (s *closedSessions) forget(ms int64) {
 		s.forgotten++
 	}
 	if 2*s.forgotten > len(s.queue) {
-		s.queue = slices.Delete(s.queue, 0, s.forgotten)
-		s.forgotten, s.indexed, s.latest = 0, 0, nil
+		s.keepOnly(slices.Delete(s.queue, 0, s.forgotten))
 	}
+}
+
+func (s *closedSessions) keepOnly(queue []closedSession) {
+	s.queue, s.forgotten = queue, 0
+	s.latest, s.indexed = nil, 0
 }
 
 func (s *closedSessions) shrink() {
 	if kept := s.remembered(); (footprint{s.memoryBytes(), len(kept) * closedSessionBytes}).isSparse() {
-		s.queue = append([]closedSession(nil), kept...)
-		s.forgotten, s.indexed, s.latest = 0, 0, nil
+		s.keepOnly(append([]closedSession(nil), kept...))
 	}
 }
 
