@@ -15,7 +15,7 @@ func TestTheLogSaysWhoStampedAMessage(t *testing.T) {
 	f.topicsOf(2, "t")
 	now, _ := f.clock().Read()
 	own := fmt.Sprintf(`"ts_ms":%d,`, now.UnixMilli())
-	const event = `[{%s"specversion":"1.0","id":"1","source":"s","type":"t"}]`
+	const event = `[{%s,"specversion":"1.0","source":"s","type":"t"}]`
 	const other = `{"value":"b"}`
 	const events = "application/cloudevents-batch+json"
 	const server, producer = record.ServerStamps, record.OwnStamps
@@ -31,13 +31,14 @@ func TestTheLogSaysWhoStampedAMessage(t *testing.T) {
 		{"topics/t/produce-ndjson?envelope=1", `{` + own + `"value":"a"}` + "\n" + other, "", server | producer},
 		{"topics/t/produce-ndjson?envelope=1&route=key", `{"key":"a","value":"a"}`, "", server},
 		{"topics/t/produce-ndjson?envelope=1&route=key", `{` + own + `"key":"a","value":"a"}`, "", producer},
-		{"../cloudevents/t", fmt.Sprintf(event, ""), events, server},
-		{"../cloudevents/t", fmt.Sprintf(event, `"time":"2020-01-01T00:00:00Z",`), events, producer},
+		{"../cloudevents/t", fmt.Sprintf(event, `"id":"1"`), events, server},
+		{"../cloudevents/t", fmt.Sprintf(event, `"id":"2","time":"2020-01-01T00:00:00Z"`), events, producer},
 		{"atomic", `{"ops":[{"produce":{"topic":"t","value":"a"}}]}`, "", server},
 		{"atomic", `{"ops":[{"produce":{` + own + `"topic":"t","value":"a"}}]}`, "", producer},
 	} {
 		before := f.frameCount()
-		f.expect(200, "POST", path.Join("/broker", c.path), c.body, "Content-Type", cmp.Or(c.contentType, "application/json"))
+		contentType := cmp.Or(c.contentType, "application/json")
+		f.expect(200, "POST", path.Join("/broker", c.path), c.body, "Content-Type", contentType)
 		var got record.Stamps
 		f.log.Set(func(l *memLog) {
 			for _, b := range l.Frames[before:] {

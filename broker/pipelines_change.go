@@ -145,7 +145,7 @@ func (b *Broker) checkReplacement(
 	if plan.Discards(openWindows, old.Text) {
 		return true, nil
 	}
-	keeps, err := plan.Keeps(&b.env, before, b.env.Upgraded() && !plan.MustKeep(openWindows))
+	keeps, err := plan.Keeps(&b.env, before)
 	return !keeps, err
 }
 

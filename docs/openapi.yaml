@@ -1503,7 +1503,7 @@ paths:
                 into: {$ref: '#/components/schemas/Name'}
                 into_partition: {type: integer, format: int64, minimum: 0, default: 0}
                 dead_letter_topic: {$ref: '#/components/schemas/Name', description: 'omitted: none from now on'}
-                open_windows: {enum: [keep, discard], default: keep, description: "`discard` drops the open windows, or a join's buffered messages, without writing their rows"}
+                open_windows: {enum: [keep, discard], default: keep, description: "`keep` rebuilds the open windows from the log if their meaning changes. Other windows, times or intervals need `discard`, which drops them and builds the new ones from the log"}
       responses:
         '200': {description: Replaced, content: {application/json: {schema: {$ref: '#/components/schemas/PipelineChanged'}}}}
         '307': {$ref: '#/components/responses/Redirect'}
@@ -4622,8 +4622,8 @@ components:
       format: int64
       minimum: 0
       description: |
-        For pipelines: a message whose time is further ahead of the server's clock goes into its window, but does not move
-        the watermark. It has no effect on a query or join.
+        For pipelines: a message whose time is further ahead of the server's clock goes into its window, but moves
+        the watermark only once the clock has reached it. The default is 0. It has no effect on a query or join.
     Condition:
       type: object
       description: 'a field, a part or a header, with its op and a value; or `any`, `all`, `not`. `in` takes an array, `contains` looks into strings and arrays'

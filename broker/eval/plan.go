@@ -104,11 +104,6 @@ func ReadNames(text []byte) (outputs, reads []string, ok bool) {
 	return p.Outputs(), reads, reads != nil
 }
 
-// MustKeep reports whether the request or the statement insists on keeping the open windows.
-func (p *Plan) MustKeep(openWindows string) bool {
-	return openWindows == "keep" || (p.statement != nil && p.statement.KeepWindows)
-}
-
 // Respells reports whether the plan's statement is that of a pipeline's text in another spelling, and all else equal.
 func (p *Plan) Respells(text []byte) bool {
 	var old Definition
@@ -230,8 +225,8 @@ func keepsStart(s, old *query.Source) bool {
 }
 
 // Keeps reports whether the open windows of old mean the same in the plan. If not, they are rebuilt from the log, but
-// only if mayRebuild, and if the same rows are due: others might be missing or repeated. It compiles both plans.
-func (p *Plan) Keeps(env *Env, old *Plan, mayRebuild bool) (bool, error) {
+// only if the same rows are due: others might be missing or repeated. It compiles both plans.
+func (p *Plan) Keeps(env *Env, old *Plan) (bool, error) {
 	if !old.Remembers() {
 		return true, nil
 	}
@@ -245,7 +240,7 @@ func (p *Plan) Keeps(env *Env, old *Plan, mayRebuild bool) (bool, error) {
 			return true, nil
 		}
 		now, was := query.AsWindowed(op), query.AsWindowed(before)
-		if mayRebuild && now != nil && was != nil && now.Timing() == was.Timing() {
+		if env.Upgraded() && now != nil && was != nil && now.Timing() == was.Timing() {
 			return false, nil
 		}
 	}

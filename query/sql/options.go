@@ -112,7 +112,6 @@ func (b *binder) pipeline(s *statementSyntax, st *Statement) {
 		},
 		"open_windows": func(o option) {
 			st.DiscardWindows = b.choice(o, "keep", "discard") == "discard"
-			st.KeepWindows = !st.DiscardWindows
 			if !st.Replace {
 				b.fail(o.at, "open_windows applies only to CREATE OR REPLACE PIPELINE")
 			}

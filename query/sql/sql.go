@@ -36,7 +36,6 @@ type Statement struct {
 	IntoPartition   uint32
 	Replace         bool // CREATE OR REPLACE
 	IfExists        bool // DROP PIPELINE IF EXISTS
-	KeepWindows     bool
 	DiscardWindows  bool // open_windows = 'discard'
 
 	PipelineAt, IntoAt int // where the statement has these names, in bytes

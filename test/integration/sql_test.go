@@ -168,12 +168,11 @@ func TestSQLPipelines(t *testing.T) {
 	a.want(200, "GET /broker/pipelines/p", `"sql":"CREATE `+counts+`"`, `"revision":0`)
 
 	a.want(200, replace+counts+" HAVING n > 0", `"revision":1`)
-	a.want(409, replace+"PIPELINE p INTO totals WITH (open_windows = 'keep') AS SELECT sum(price) AS n"+window,
-		"pipeline_conflict", "discard")
 	a.want(409, replace+strings.Replace(counts, "1 minute", "1 hour", 1), "pipeline_conflict", "discard")
 	a.want(409, replace+"PIPELINE p INTO other AS SELECT * FROM sales", "the output cannot be changed")
 	s.crash()
 	p.addr, a.addr = s.Addr, s.Addr
+	a.want(200, replace+head+"SELECT count(at) AS n"+window, `"revision":2`) // its open window is rebuilt
 	p.put("sales", `{"at":120000}`)
 	p.awaitRows("SELECT * FROM totals", `{"n":2},{"n":1}`)
 

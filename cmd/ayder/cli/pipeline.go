@@ -161,7 +161,7 @@ func pipelineResume(f *pflag.FlagSet) func(*session, []string) error {
 }
 
 func pipelineReplace(f *pflag.FlagSet) func(*session, []string) error {
-	discard := f.Bool("discard-windows", false, "drop the open windows without writing their rows")
+	discard := f.Bool("discard-windows", false, "drop the open windows, and build the new ones from the log")
 	params := paramFlag(f)
 	return func(s *session, args []string) error {
 		body, st, err := s.readDefinition(args[1], *params)

@@ -134,7 +134,7 @@ async function replace(path, { spec }) {
   const kind = spec.query ? 'query' : 'join';
   const editor = h('textarea', { rows: 12, spellcheck: 'false', autocapitalize: 'off', required: true });
   editor.value = spec.sql ?? layOut(spec[kind]);
-  const windows = select({}, [['keep', 'Keep them'], ['discard', 'Discard them without writing their rows']]);
+  const windows = select({}, [['keep', 'Keep them'], ['discard', 'Discard them, and build the new ones from the log']]);
   return await form({
     title: 'Change this pipeline', action: 'Replace the definition',
     content: [h('p', {}, 'It goes on from where it is, and repeats no rows. Its input must stay the same.'),
