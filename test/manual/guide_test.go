@@ -108,7 +108,7 @@ var foreign = []string{
 	"--location-trusted", "--max-time", "/etc/ayder/ayder.env", "/data", "sync_interval", "/var/lib/ayder",
 	"forwarded_to", "read_uncommitted", "idempotency_keys", "queue_groups", "jwt_issuer",
 	"restore_time", "restore_index", "commit_each_page", "on_reset", "on_failure", "auto_done", "--compressed",
-	"until_end", "has_journal", "stored_at", "tier_cache", "/sys/block/DISK/queue/write_cache",
+	"until_end", "has_journal", "stored_at", "tier_cache", "log_index", "/sys/block/DISK/queue/write_cache",
 }
 
 // removed are names of the last release that Upgrading tells its readers to give up.
