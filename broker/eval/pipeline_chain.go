@@ -289,6 +289,7 @@ func (r *Executor) frontier() *Frontier {
 			at = min(at, dueMs-1)
 		}
 		ms, f.restMs = min(ms, at), max(f.restMs, restMs)
+		f.asOfMs = min(f.asOfMs, s.asOfMs) // readers time their waits by it, and ms is only as new as its writers' word
 	}
 	if overdue {
 		return nil
