@@ -231,8 +231,9 @@ func (r *Executor) slowest(s *pipeSource, sinceMs uint64) (freeMs int64, slowest
 
 // lets returns how far the other partitions may go without harm to c's next message.
 func (r *Executor) lets(c *pipeCursor, latest int64) int64 {
-	if c.latestMs == noTime || r.isBehind(c.latestMs, latest) { // the watermark went on while it was silent
-		c.latestMs = latest
+	// After a restart, or if the watermark went on while it was silent, its next message may be right at the watermark.
+	if latest != noTime && (c.latestMs == noTime || r.isBehind(c.latestMs, latest)) {
+		c.latestMs = latest - r.windows.LatenessMs()
 	}
 	if c.latestMs == noTime {
 		return noTime
