@@ -71,6 +71,7 @@ func (r *Executor) allowedLeadMs() int64 {
 // noteAhead remembers a time until the clock reaches it. Of those that differ by less than about a sixteenth of their
 // lead only the latest is kept, so that a fast clock takes few places.
 func (s *sourceTime) noteAhead(ms, arrivalMs int64) {
+	s.comeTrue(arrivalMs) // a source may never run out of messages
 	near := func(other int64) bool { return (other^ms)>>bits.Len64(uint64(max(ms-arrivalMs, 0)/16)) == 0 }
 	switch i, _ := slices.BinarySearch(s.ahead, ms); {
 	case i < len(s.ahead) && near(s.ahead[i]):
@@ -78,8 +79,23 @@ func (s *sourceTime) noteAhead(ms, arrivalMs int64) {
 		s.ahead[i-1] = ms
 	default:
 		s.ahead = slices.Insert(s.ahead, i, ms)
-		s.ahead = s.ahead[:min(len(s.ahead), pipeAheadTimesMax)]
+		s.thinAhead()
 	}
+}
+
+// thinAhead makes room where the times are closest together. The first stays so that one comes true, and the last
+// because no further message may come.
+func (s *sourceTime) thinAhead() {
+	if len(s.ahead) <= pipeAheadTimesMax {
+		return
+	}
+	closest := 1
+	for i := 2; i < len(s.ahead)-1; i++ {
+		if s.ahead[i+1]-s.ahead[i-1] < s.ahead[closest+1]-s.ahead[closest-1] {
+			closest = i
+		}
+	}
+	s.ahead = slices.Delete(s.ahead, closest, closest+1)
 }
 
 // comeTrue lets the times count that a clock has reached. They wait as long as the others wait for a silent partition,
