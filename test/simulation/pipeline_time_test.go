@@ -24,8 +24,8 @@ func (f *flow) rowsWithin(d time.Duration) {
 	for _, row := range want {
 		endMs = max(endMs, row.endMs)
 	}
-	if f.joins() { // A partner may be one size later, and is not late for another.
-		endMs += 2 * f.sizeMs
+	if f.joins() { // A partner may be one size later.
+		endMs += f.sizeMs
 	}
 	time.Sleep(time.Until(time.UnixMilli(endMs + f.latenessMs - 100)))
 	if rows, err := f.readRows(); err != nil || len(rows) >= len(want) {
@@ -132,7 +132,7 @@ func TestNoMessageIsLateAfterAClockWasAheadForAMoment(t *testing.T) {
 	}
 }
 
-// The pipeline has no option for wrong clocks. It learns who is punctual, and remembers that across a failover.
+// The pipeline has no option for wrong clocks. A time that is ahead of its arrival does not count, nor after a failover.
 func TestAWrongClockMakesNoOtherDeviceLate(t *testing.T) {
 	w := newWorld(t, setup{nodes: 3, roundTrip: time.Millisecond})
 	f := w.newDevices(shape{"tumbling", 2000, 2000}, false)

@@ -185,7 +185,7 @@ func devices(w *world) {
 	f := w.newDevices(s, w.expects(clockFaults...) || oneIn(2))
 	f.begin("devices", func(c *client.Client) error {
 		batch := f.some()
-		for _, r := range batch[1:] { // A time ahead that nothing contradicts would be believed in the end.
+		for _, r := range batch[1:] {
 			switch rand.N(12) {
 			case 0:
 				r.broken = true
@@ -199,7 +199,7 @@ func devices(w *world) {
 	})
 }
 
-// newDevices begins with enough punctual readings for the pipeline to know a wrong clock.
+// newDevices begins with readings in each topic, so that neither side of a join is without a time.
 func (w *world) newDevices(s shape, limitsAhead bool) *flow {
 	f := w.newFlow("devices", s)
 	f.ownTimes, f.letters = true, true
