@@ -209,7 +209,7 @@ func (f *flow) checkRows() error {
 		err = f.checkOnce(got, letters)
 	}
 	if err == nil {
-		err = f.compare(got, events, f.exactFrom(status))
+		err = f.compare(got, events, status)
 	}
 	if err == nil && f.letters && status.Late+status.Skipped != len(letters) {
 		err = fmt.Errorf("it has %d dead letters", len(letters))
@@ -275,13 +275,15 @@ func (f *flow) exactFrom(status flowStatus) time.Time {
 		return time.Now()
 	}
 	if f.table != nil {
-		return latest(f.discardedAt, f.clockBackAt, f.table.doubtfulUntil)
+		return latest(f.clockBackAt, f.table.doubtfulUntil)
 	}
-	return latest(f.discardedAt, f.clockBackAt)
+	return f.clockBackAt
 }
 
-// compare leaves out what readings from before a time may have changed, and the readings of deleted topics.
-func (f *flow) compare(got []result, events []event, exactFrom time.Time) error {
+// compare leaves out what readings from before exactFrom may have changed, and the readings of deleted topics. A row
+// that could not be rebuilt may be missing if a loss is counted, but must not be written in part.
+func (f *flow) compare(got []result, events []event, status flowStatus) error {
+	exactFrom := f.exactFrom(status)
 	stored, doubtful := map[*reading]bool{}, map[*reading]bool{}
 	want := map[string]result{}
 	uncertain := func(r *reading) bool { return r.sent.Before(exactFrom) }
@@ -310,6 +312,9 @@ func (f *flow) compare(got []result, events []event, exactFrom time.Time) error 
 		if (is || !excused) && !sameReadings(row.members, wanted.members) {
 			return fmt.Errorf("it has the row %v, want %v", row, wanted.members)
 		}
+	}
+	if f.mayWithhold() && status.Lost > 0 { // which cannot count the rows of which no message is left
+		return nil
 	}
 	for _, row := range want {
 		if row.endMs < time.Now().UnixMilli() { // or a wrong clock has put it into the future

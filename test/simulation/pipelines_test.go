@@ -34,7 +34,7 @@ type flow struct {
 	sentBy   map[int]int // device
 	stored   map[origin]event
 
-	discardedAt time.Time // readings from before may have been in open windows that were discarded
+	discardedAt time.Time // readings from before may have been in open windows that were rebuilt
 }
 
 // origin is where a message is stored.
@@ -369,13 +369,16 @@ func (f *flow) readLetters() (reasons map[*reading]string, err error) {
 func (w *world) aboutFlows(p health.Problem) bool {
 	for _, f := range w.flows {
 		if f.name == p.Subject {
-			mayLose := f.pattern != "" || (f.trims && w.had("full-disk"))
+			mayLose := f.pattern != "" || (f.trims && w.had("full-disk")) || f.mayWithhold()
 			mayLose = (mayLose && strings.Contains(p.Reason, "has lost")) || !w.clockBackAt.IsZero()
 			return p.Kind == health.PipelineDeadLetters || (p.Kind == health.PipelineLoss && mayLose)
 		}
 	}
 	return false
 }
+
+// mayWithhold reports whether a replacement may have needed messages that were trimmed.
+func (f *flow) mayWithhold() bool { return f.trims && !f.discardedAt.IsZero() }
 
 // crowdPipelines starts the nodes again with so little memory for pipelines that those must save their state and wait.
 func crowdPipelines(n *node, d time.Duration) {
