@@ -147,7 +147,7 @@ step_manual() {
 
 step_damage() { all_tests ./tools/damagetest; }
 
-step_new-seeds() { make simulate SIM='-run Random -seeds new -twice'; }
+step_new-seeds() { make simulate SIM='-run "Random|Property" -seeds new -twice'; }
 
 step_releases() {
 	client_tools || return

@@ -57,9 +57,13 @@ func (w *world) shrinkLimits() {
 // shrinkPipelines makes a small state large: its save takes many steps, and so do the rows of one window.
 func (w *world) shrinkPipelines() {
 	if len(w.flows) == 1 {
-		pipePieceBytesMax, pipeRowsBytes = pick(pipePieceBytesMax, 64, 64, 512), pick(pipeRowsBytes, 300, 300, 2000)
-		w.note("a pipeline's step has %d bytes of state, or %d of rows", pipePieceBytesMax, pipeRowsBytes)
+		w.shrinkSteps()
 	}
+}
+
+func (w *world) shrinkSteps() {
+	pipePieceBytesMax, pipeRowsBytes = pick(pipePieceBytesMax, 64, 64, 512), pick(pipeRowsBytes, 300, 300, 2000)
+	w.note("a pipeline's step has %d bytes of state, or %d of rows", pipePieceBytesMax, pipeRowsBytes)
 }
 
 // sized is a size in this world.

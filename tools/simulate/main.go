@@ -1,11 +1,12 @@
 // Command simulate builds the tests of test/simulation with a deterministic runtime, and runs them on all cores, each
 // seed in a process of its own. A run that fails prints the command that repeats it.
 //
-//	make simulate                                  the directed tests, and 48 random runs
+//	make simulate                                  the directed tests, 48 random runs, and 48 of the pipelines' property
 //	make simulate SIM='-run Random -seeds 17'      one run, whose log is kept; -dump adds all that is sent
 //	make simulate SIM='-run Random -seeds new -cpu 90s'   search for so much CPU time, or until a run fails
 //	make simulate SIM='-seeds new -total 48h -table'   two simulated days, and which features have met which faults
 //	make simulate SIM='-seeds 1-100 -twice'        each run twice, which must give the same bytes
+//	make simulate SIM='-run Property -seeds 1-500'   random chains of pipelines, whose rows must be their queries'
 //	make simulate SIM=-planted                     the faults of earlier releases, which random runs must find
 //	make simulate SIM='-run Random -seeds 1-200 -reach'   the share of runs that execute each rare branch
 //
@@ -38,10 +39,11 @@ func main() {
 	os.Exit(tool.Run(os.Args[1:], os.Stdout, os.Stderr))
 }
 
-// randomTest gets every seed. The other tests of its package are directed, and get only the first.
+// randomTest and propertyTest get every seed. The other tests of their package are directed, and get only the first.
 const (
 	simulationPackage = "test/simulation"
 	randomTest        = "TestRandom"
+	propertyTest      = "TestPipelineProperty"
 	seedsDefault      = 48 // two turns of the themes
 )
 

@@ -61,6 +61,16 @@ func parseEdits(text string) (edits []edit) {
 	return edits
 }
 
+// finder returns the test that has to find a planted fault. That is randomTest, unless the fault's description names
+// propertyTest.
+func finder(root, name string) (test string, err error) {
+	text, err := os.ReadFile(filepath.Join(root, plantedDir, name+".txt"))
+	if strings.Contains(string(text), propertyTest) {
+		return propertyTest, err
+	}
+	return randomTest, err
+}
+
 // searchPlanted makes random runs with each planted fault until one fails, and prints a table. Any change of the code
 // changes what a seed does, so a quarter of the faults may be missed.
 func searchPlanted(ctx context.Context, o *options, scratch string, out io.Writer) error {
@@ -83,7 +93,11 @@ func searchPlanted(ctx context.Context, o *options, scratch string, out io.Write
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
-		found, err := b.search(ctx, sound, out)
+		test, err := finder(root, name)
+		if err != nil {
+			return err
+		}
+		found, err := b.search(ctx, test, sound, out)
 		if err != nil {
 			return err
 		}
@@ -123,11 +137,11 @@ func (o options) withPlant(name string) *options {
 
 // search counts a failure only if the same seed passes with the binary that lacks the fault. Otherwise it has found
 // something else, which is an error.
-func (b *binary) search(ctx context.Context, sound *binary, out io.Writer) (found bool, err error) {
+func (b *binary) search(ctx context.Context, test string, sound *binary, out io.Writer) (found bool, err error) {
 	var sum totals
 	var first *result
 	limit := cmp.Or(b.cpu, searchMax)
-	err = b.runAll(ctx, []string{randomTest}, func(r *result) (more bool) {
+	err = b.runAll(ctx, []string{test}, func(r *result) (more bool) {
 		if first == nil {
 			sum.add(r)
 		}

@@ -95,12 +95,14 @@ func (b *binary) plan(tests []string) iter.Seq[*result] {
 					return
 				}
 			}
-			if b.pkg == simulationPackage && slices.Contains(tests, randomTest) {
-				tests = []string{randomTest}
+			if seeded := slices.DeleteFunc(slices.Clone(tests), isDirected); b.pkg == simulationPackage && len(seeded) > 0 {
+				tests = seeded
 			}
 		}
 	}
 }
+
+func isDirected(test string) bool { return test != randomTest && test != propertyTest }
 
 // run keeps the log of a run that fails, or is of the only seed.
 func (b *binary) run(ctx context.Context, r *result) error {

@@ -147,7 +147,7 @@ func TestASearchEndsAtItsFirstFailure(t *testing.T) {
 func TestAWrongNameIsNoFinding(t *testing.T) {
 	b := scripted(t, "-total 48h -cores 1", "echo '    random_test.go:1: USAGE no such fault'; exit 1")
 	var out strings.Builder
-	found, errSearch := b.search(t.Context(), b, &out)
+	found, errSearch := b.search(t.Context(), randomTest, b, &out)
 	errReport := b.report(t.Context(), []string{randomTest}, &out)
 	if found || !errors.Is(errSearch, errUsage) || !errors.Is(errReport, errUsage) ||
 		strings.Contains(out.String(), "FAIL") {
@@ -158,10 +158,10 @@ func TestAWrongNameIsNoFinding(t *testing.T) {
 func TestAFailureCountsForAPlantedFaultOnlyIfItsSeedPassesWithout(t *testing.T) {
 	planted := scripted(t, "-planted -cores 1", "[ $AYDER_TEST_SEED != 3 ]")
 	var out strings.Builder
-	if found, err := planted.search(t.Context(), scripted(t, "", "true"), &out); !found || err != nil {
+	if found, err := planted.search(t.Context(), randomTest, scripted(t, "", "true"), &out); !found || err != nil {
 		t.Errorf("%v, %v: %s", found, err, &out)
 	}
-	if found, err := planted.search(t.Context(), planted, &out); found || !strings.Contains(fmt.Sprint(err), "seed 3") {
+	if found, err := planted.search(t.Context(), randomTest, planted, &out); found || !strings.Contains(fmt.Sprint(err), "seed 3") {
 		t.Errorf("%v, %v", found, err)
 	}
 }
@@ -172,7 +172,7 @@ func TestTheTableOfPlantedFaultsHasFindingsAndMisses(t *testing.T) {
 		"early": "echo 'FINDING it is lost'; [ $AYDER_TEST_SEED != 3 ]", "hidden": "true",
 	} {
 		b := scripted(t, "-cores 1 -seeds 2-4 -plant "+name, script)
-		_, err := b.search(t.Context(), scripted(t, "", "true"), &out)
+		_, err := b.search(t.Context(), randomTest, scripted(t, "", "true"), &out)
 		testkit.Must(t, err)
 	}
 	for _, row := range []string{`early +3 +2 +\d+ +it is lost`, `hidden +- +3 +\d+ +MISSED`} {
