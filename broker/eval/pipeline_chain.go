@@ -209,7 +209,14 @@ func (r *Executor) notePromise(s *pipeSource) {
 			}
 		}
 	}
+	if s.limitMs < promiseMsMin {
+		s.promisedMs, s.limitMs = noTime, noTime
+	}
 }
+
+// promiseMsMin is far above the bounds that a writer gives before it has a watermark. Those can be below the earliest
+// time that a query takes, so a source would be advanced to them again and again.
+const promiseMsMin = -1 << 52
 
 // awaitsWriters reports whether c's row has to wait. Without a promise, it waits for older ones as long as a message
 // waits for a silent partition: the writer may have made them of other partitions.
