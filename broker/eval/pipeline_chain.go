@@ -22,7 +22,8 @@ type Frontier struct {
 }
 
 func (f *Frontier) same(g *Frontier) bool {
-	return g != nil && f.asOfMs == g.asOfMs && f.times.OtherMs == g.times.OtherMs && maps.Equal(f.times.Of, g.times.Of)
+	return g != nil && f.asOfMs == g.asOfMs && f.restMs == g.restMs &&
+		f.times.OtherMs == g.times.OtherMs && maps.Equal(f.times.Of, g.times.Of)
 }
 
 // Chains connects pipelines that read the rows of others. Any goroutine may use it.
