@@ -238,6 +238,9 @@ func (r *Executor) lets(c *pipeCursor, latest int64) int64 {
 	if c.latestMs == noTime {
 		return noTime
 	}
+	if r.paced != nil { // an inner join could take older messages, but its frontier promises that none come
+		return c.latestMs + r.windows.LatenessMs()
+	}
 	return r.windows.Reach(c.latestMs)
 }
 
