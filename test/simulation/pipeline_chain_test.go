@@ -34,7 +34,8 @@ func endOf(size time.Duration, t time.Time) time.Time { return t.Truncate(size).
 func windowsOfWindows(name, by string) timedChain {
 	const query = "SELECT window_start, sum(b.n) AS n FROM %%s b GROUP BY TUMBLE(b.%s, INTERVAL '%d seconds')"
 	return timedChain{
-		name, []string{perSecond, fmt.Sprintf(query, by, 5), fmt.Sprintf(query, by, 10)},
+		name,
+		[]string{perSecond, fmt.Sprintf(query, by, 5), fmt.Sprintf(query, by, 10)},
 		func(t time.Time) []time.Time {
 			return []time.Time{endOf(time.Second, t), endOf(5*time.Second, t), endOf(10*time.Second, t)}
 		},
@@ -102,7 +103,8 @@ func TestEachStageOfAChainAddsUnderASecondAndAnIdleChainWritesNothing(t *testing
 	index, writes := s.highestIndex(), s.durableWrites()
 	time.Sleep(5 * time.Minute)
 	if s.highestIndex() != index || s.durableWrites() != writes {
-		t.Errorf("idle chains have made %d entries and %d synced writes", s.highestIndex()-index, s.durableWrites()-writes)
+		t.Errorf("idle chains have made %d entries and %d synced writes",
+			s.highestIndex()-index, s.durableWrites()-writes)
 	}
 }
 
@@ -132,7 +134,8 @@ func TestAFastClockClosesWindowsBehindAFilter(t *testing.T) {
 	const seconds, period = 10, 20 * ms
 	time.Sleep(time.Until(endOf(time.Second, time.Now())))
 	for range seconds * time.Second / period {
-		_, err := s.admin().Produce(ctx, "orders", client.Message{Value: []byte(`{"id":1}`), Time: time.Now().Add(period)})
+		m := client.Message{Value: []byte(`{"id":1}`), Time: time.Now().Add(period)}
+		_, err := s.admin().Produce(ctx, "orders", m)
 		testkit.Must(t, err)
 		time.Sleep(period)
 	}

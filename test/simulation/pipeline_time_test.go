@@ -132,7 +132,7 @@ func TestNoMessageIsLateAfterAClockWasAheadForAMoment(t *testing.T) {
 	}
 }
 
-// The pipeline has no option for wrong clocks. A time that is ahead of its arrival does not count, nor after a failover.
+// The pipeline has no option for wrong clocks. A time ahead of its arrival does not count, nor after a failover.
 func TestAWrongClockMakesNoOtherDeviceLate(t *testing.T) {
 	w := newWorld(t, setup{nodes: 3, roundTrip: time.Millisecond})
 	f := w.newDevices(shape{"tumbling", 2000, 2000}, false)

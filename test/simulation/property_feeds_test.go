@@ -26,7 +26,7 @@ const (
 )
 
 const (
-	silentMax = 2*time.Second - 100*ms // for which a partition is surely waited for
+	silentMax  = 2*time.Second - 100*ms // for which a partition is surely waited for
 	closerName = "closer"               // the group of the messages that close the last windows
 )
 
@@ -79,7 +79,8 @@ func (c *chain) newFeed(name string) *feed {
 	}
 	if c.timing != serverStamps && oneIn(3) {
 		var err error
-		f.kafka, err = c.kafkaClient(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(pick(100*ms, 600*ms)))
+		linger := kgo.ProducerLinger(pick(100*ms, 600*ms))
+		f.kafka, err = c.kafkaClient(linger, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 		c.must("a Kafka client", err)
 	}
 	c.feeds = append(c.feeds, f)
@@ -103,7 +104,8 @@ func (f *feed) lags() bool {
 func (f *feed) newSale(l *lane, at time.Time) *sale {
 	atMs := at.Add(-f.age - l.lag).UnixMilli()
 	l.lastMs = max(l.lastMs, atMs-atMs%f.grainMs)
-	s := &sale{lane: l, group: fmt.Sprint("g", rand.N(f.groups)), amount: 1 + rand.N(1000), kept: !oneIn(4), ms: l.lastMs}
+	s := &sale{lane: l, group: fmt.Sprint("g", rand.N(f.groups)), amount: 1 + rand.N(1000), ms: l.lastMs}
+	s.kept = !oneIn(4)
 	if f.disorderOneIn > 0 && oneIn(f.disorderOneIn) {
 		s.ms -= rand.Int64N(pick[int64](300, 1500, 4000))
 	}
@@ -177,7 +179,8 @@ func (f *feed) send(sales []*sale) {
 func (f *feed) sendBatch(batch []*sale) {
 	var messages []client.Message
 	for _, s := range batch {
-		s.batch, s.sent, f.sales = f.sends, time.Now(), append(f.sales, s)
+		s.batch, s.sent = f.sends, time.Now()
+		f.sales = append(f.sales, s)
 		m := client.Message{Key: s.lane.key}
 		m.Value = fmt.Appendf(nil, `{"g":%q,"v":%d,"kept":%v,"at":%d}`, s.group, s.amount, s.kept, s.ms)
 		if f.timing == producerStamps {
@@ -192,8 +195,10 @@ func (f *feed) sendBatch(batch []*sale) {
 			s.stored = time.Now()
 		}
 	}
-	if m := messages[0]; f.kafka != nil {
-		f.kafka.Produce(ctx, &kgo.Record{Topic: l.topic, Partition: int32(l.partition), Value: m.Value, Timestamp: m.Time}, stored)
+	if f.kafka != nil {
+		m := messages[0]
+		r := &kgo.Record{Topic: l.topic, Partition: int32(l.partition), Value: m.Value, Timestamp: m.Time}
+		f.kafka.Produce(ctx, r, stored)
 		return
 	}
 	_, err := f.patient().ProduceBatch(ctx, l.topic, messages)

@@ -51,7 +51,8 @@ func (c *chain) addStage() {
 	default:
 		s.join(c, at, kind != "join")
 	}
-	if lateness := pick(0, 0, 0, 700); !s.filters {
+	if !s.filters {
+		lateness := pick(0, 0, 0, 700)
 		if c.disorderOneIn > 0 {
 			lateness = pick(0, 700, 2000, 4000)
 		}
@@ -92,13 +93,14 @@ func (s *stage) join(c *chain, at string, windowed bool) {
 	kind := pick("INNER", "LEFT", "RIGHT", "FULL")
 	left, right := "l."+at, "r."+c.rawTime()
 	from := fmt.Sprintf("%s l %s JOIN %s r ON l.g = r.g AND %s BETWEEN %s - %s AND %[5]s + %[7]s",
-		s.input, kind, c.newFeed(c.name+"_other").table, right, left, interval(pick(0, 0, 500, 2000)), interval(pick(300, 1000, 3000)))
+		s.input, kind, c.newFeed(c.name+"_other").table, right, left,
+		interval(pick(0, 0, 500, 2000)), interval(pick(300, 1000, 3000)))
 	group, amount := "coalesce(l.g, r.g)", "coalesce(l.v, 0) + 1000 * coalesce(r.v, 0)"
 	if windowed && kind != "FULL" { // in which either time may be NULL
 		s.window(from, group, amount, map[string]string{"INNER": pick(left, right), "LEFT": left, "RIGHT": right}[kind])
 	} else {
-		s.query = fmt.Sprintf("SELECT %s AS g, %s AS v, coalesce(l.kept, r.kept) AS kept, %s AS left_at, %s AS right_at, "+
-			"coalesce(%[3]s, %[4]s) AS at FROM %s", group, amount, left, right, from)
+		s.query = fmt.Sprintf("SELECT %s AS g, %s AS v, coalesce(l.kept, r.kept) AS kept, "+
+			"%s AS left_at, %s AS right_at, coalesce(%[3]s, %[4]s) AS at FROM %s", group, amount, left, right, from)
 		s.times = map[string][]string{
 			"INNER": {"_time", "left_at", "right_at"}, "LEFT": {"_time", "left_at", "at"},
 			"RIGHT": {"_time", "right_at", "at"}, "FULL": {"_time", "at"},

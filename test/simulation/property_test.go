@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"ayder/aof/aoftest"
+	"ayder/raftlog"
 )
 
 const (
@@ -31,6 +32,9 @@ func TestPipelineProperty(t *testing.T) {
 		disk: aoftest.Speed{Latency: latency, Jitter: latency},
 	})
 	w.shrinkSteps()
+	w.await("the cluster's version, before which the rules of 0.8.0 apply", func() error {
+		return w.main.members[0].server.Broker().Require(raftlog.VersionDeadlines)
+	})
 	var chains []*chain
 	for i := range chainsPerRun {
 		chains = append(chains, w.newChain(fmt.Sprint("chain", i+1)))
@@ -139,10 +143,12 @@ func (s *site) sql(statement string) (rows []map[string]any) {
 
 func (c *chain) check() {
 	ordered := c.disorderOneIn == 0 && !slices.ContainsFunc(c.feeds, (*feed).overslept)
+	var dumped sync.Once
 	for i, s := range c.stages {
 		c.await("the pipeline "+s.name, func() error {
 			var status flowStatus
-			if err := call(c.admin(), "GET", "/broker/pipelines/"+s.name+"?consistency=leader", "", &status); err != nil {
+			target := "/broker/pipelines/" + s.name + "?consistency=leader"
+			if err := call(c.admin(), "GET", target, "", &status); err != nil {
 				return err
 			}
 			if status.Skipped+status.Lost > 0 || (ordered && status.Late > 0) {
@@ -160,6 +166,7 @@ func (c *chain) check() {
 			}
 			if err != nil {
 				time.Sleep(time.Minute) // as long as between two closers
+				dumped.Do(c.dump)
 				return fmt.Errorf("%w; its status is %+v", err, status)
 			}
 			c.note("CHECKED %s: equal; in order: %v", s.name, ordered)

@@ -1,7 +1,7 @@
 // Command simulate builds the tests of test/simulation with a deterministic runtime, and runs them on all cores, each
 // seed in a process of its own. A run that fails prints the command that repeats it.
 //
-//	make simulate                                  the directed tests, 48 random runs, and 48 of the pipelines' property
+//	make simulate                                  the directed tests, and 48 runs of each random one
 //	make simulate SIM='-run Random -seeds 17'      one run, whose log is kept; -dump adds all that is sent
 //	make simulate SIM='-run Random -seeds new -cpu 90s'   search for so much CPU time, or until a run fails
 //	make simulate SIM='-seeds new -total 48h -table'   two simulated days, and which features have met which faults

@@ -95,7 +95,8 @@ func (b *binary) plan(tests []string) iter.Seq[*result] {
 					return
 				}
 			}
-			if seeded := slices.DeleteFunc(slices.Clone(tests), isDirected); b.pkg == simulationPackage && len(seeded) > 0 {
+			seeded := slices.DeleteFunc(slices.Clone(tests), isDirected)
+			if b.pkg == simulationPackage && len(seeded) > 0 {
 				tests = seeded
 			}
 		}

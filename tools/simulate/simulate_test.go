@@ -161,7 +161,8 @@ func TestAFailureCountsForAPlantedFaultOnlyIfItsSeedPassesWithout(t *testing.T) 
 	if found, err := planted.search(t.Context(), randomTest, scripted(t, "", "true"), &out); !found || err != nil {
 		t.Errorf("%v, %v: %s", found, err, &out)
 	}
-	if found, err := planted.search(t.Context(), randomTest, planted, &out); found || !strings.Contains(fmt.Sprint(err), "seed 3") {
+	found, err := planted.search(t.Context(), randomTest, planted, &out)
+	if found || !strings.Contains(fmt.Sprint(err), "seed 3") {
 		t.Errorf("%v, %v", found, err)
 	}
 }
