@@ -174,3 +174,19 @@ func TestAJoinWithALongerIntervalWritesNoWindowAgain(t *testing.T) {
 		}
 	}
 }
+
+// Local times without a zone are ahead of the clock for good.
+func TestAReplacementKeepsAWatermarkThatMayBeAhead(t *testing.T) {
+	const sql = "CREATE PIPELINE out INTO out WITH (max_ahead = INTERVAL '3 hours') AS " + perSecond
+	f := newStore(t, 1, "l")
+	localMs := int(*f.stopClock()) + 7200e3
+	s := f.stage("out", sql, "l")
+	f.produceTo("l", 0, timed(localMs, localMs+2500)...)
+	s.drain()
+	s.replaceBy(strings.Replace(sql, "AS n", "AS m", 1))
+	f.produceTo("l", 0, timed(localMs+2500, localMs+3500)...)
+	s.drain()
+	if fmt.Sprint(s.rows) != `[{"n":1000} {"n":1000} {"m":1000}]` {
+		t.Errorf("%q", s.rows)
+	}
+}

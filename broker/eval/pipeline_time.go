@@ -61,11 +61,13 @@ func (r *Executor) leadMs(s *pipeSource, c *pipeCursor) int64 {
 	return 0
 }
 
-func (r *Executor) allowedLeadMs() int64 {
-	if ms := r.times.MaxAheadMs; ms != nil {
-		return *ms + r.times.ShiftMs
+func (d *definition) allowedLeadMs() int64 { return d.maxAheadMs() + d.times.ShiftMs }
+
+func (d *definition) maxAheadMs() int64 {
+	if ms := d.times.MaxAheadMs; ms != nil {
+		return *ms
 	}
-	return r.times.ShiftMs
+	return 0
 }
 
 // noteAhead remembers a time until the clock reaches it. Of those that differ by less than about a sixteenth of their
