@@ -39,6 +39,18 @@ func (r *Executor) rebuildIsDue() bool {
 	return max(latest[0], latest[1]) != noTime
 }
 
+// beforeFirstRow limits the first time that a source gets while a rebuild waits for a watermark. The rows that it would
+// make due have to be rebuilt first.
+func (r *Executor) beforeFirstRow(source int, ms int64) int64 {
+	if r.wholeFromMs != pastUnread || r.rebuild != nil || r.windows == nil || r.latest()[source] != noTime {
+		return ms
+	}
+	if dueMs, due := r.windows.NextDue(source); due {
+		return min(ms, dueMs-1)
+	}
+	return ms
+}
+
 // startsAtLatest reports whether the pipeline was created with start = 'latest'.
 func (r *Executor) startsAtLatest(source int) bool {
 	plan, err := ReadPlan(firstText(r.pipe.Spec()))

@@ -190,3 +190,33 @@ func TestAReplacementKeepsAWatermarkThatMayBeAhead(t *testing.T) {
 		t.Errorf("%q", s.rows)
 	}
 }
+
+// Messages can be in windows before there is a watermark: if their times are ahead, or a join's other side is silent.
+func TestTheFirstWatermarkClosesNoWindowBeforeItsRebuild(t *testing.T) {
+	const join = `SELECT count(*) AS n FROM l LEFT JOIN r ON r.id = l.id AND r._time BETWEEN l._time AND
+		l._time + INTERVAL '1 second' GROUP BY TUMBLE(l._time, INTERVAL '1 second')`
+	for _, c := range []struct {
+		sql     string
+		aheadMs []int // of each message's time; the clock moves on before the third
+		rows    int
+	}{{perSecond, []int{500, 1500}, 1}, {perSecond, []int{500, 1500, 0}, 2}, {join, []int{0}, 1}} {
+		f := newStore(t, 1, "l", "r")
+		now := f.stopClock()
+		topics := []string{"l", "r"}[:1+strings.Count(c.sql, "JOIN")]
+		s := f.stage("out", "CREATE PIPELINE out INTO out WITH (start = 'latest') AS "+c.sql, topics...)
+		for i, ms := range c.aheadMs {
+			if i == 2 {
+				*now += 10e3
+			}
+			f.produceTo("l", 0, timed(int(*now)+ms, int(*now)+ms+1)...)
+		}
+		for range 2 {
+			s.runWithRestarts()
+			*now += 10e3
+			s.drain()
+		}
+		if len(s.rows) != c.rows || s.lost != 0 {
+			t.Errorf("%+v: %q, %d lost", c, s.rows, s.lost)
+		}
+	}
+}

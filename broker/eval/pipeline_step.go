@@ -166,6 +166,8 @@ func (r *Executor) take(c *pipeCursor) error {
 		if moved, err := r.catchUp(c); moved {
 			return err
 		}
+	} else if r.beforeFirstRow(s.index, c.placeMs) < c.placeMs {
+		return r.logAdvance(s.index, c.placeMs)
 	}
 	there, err := s.get(&c.mergeCursor, c.i, &r.message)
 	if there && len(r.rows) > 0 && len(r.message.Key)+len(r.message.Value) > r.frameBytes()/4 {

@@ -166,6 +166,7 @@ func (r *Executor) moveTime() (moved bool, err error) {
 const never int64 = math.MaxInt64
 
 func (r *Executor) logAdvance(source int, ms int64) error {
+	ms = r.beforeFirstRow(source, ms)
 	r.entry.time(actionAdvance, source, ms)
 	return r.advance(source, ms)
 }
