@@ -329,8 +329,8 @@ func (r *Executor) discard(watermarkMs [engine.PipelineInputsMax]int64) error {
 		}
 		d.windows.StartAt(i, watermarkMs[i])
 	}
+	r.wholeFromMs, r.mustSave = r.pastOfDiscarded(watermarkMs), true
 	r.use(d)
-	r.wholeFromMs, r.mustSave = pastUnread, true
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"ayder/broker/problem"
@@ -23,20 +24,34 @@ type rebuild struct {
 	incomplete  bool // messages of the open windows are gone
 }
 
-// pastUnread is wholeFromMs until the rebuild.
-const pastUnread = math.MaxInt64
+// wholeFromMs is one of these until the rebuild.
+const (
+	pastUnread  = math.MaxInt64  // the watermark says which messages it needs
+	pastDropped = pastUnread - 1 // it needs all that were read, because no window had closed yet
+)
 
 var errRebuildEnded = errors.New("the pipeline has changed while it rebuilt its open windows")
 
 func (r *Executor) rebuildIsDue() bool {
-	if r.wholeFromMs != pastUnread || r.windows == nil {
+	switch {
+	case r.wholeFromMs < pastDropped || r.windows == nil:
 		return false
-	}
-	if r.grouped {
+	case r.wholeFromMs == pastDropped:
+		return true
+	case r.grouped:
 		return r.watermark() != nil
 	}
 	latest := r.latest() // a join's next message may already have a partner
 	return max(latest[0], latest[1]) != noTime
+}
+
+// pastOfDiscarded is wholeFromMs for when the state that has these watermarks is discarded.
+func (r *Executor) pastOfDiscarded(watermarkMs [engine.PipelineInputsMax]int64) int64 {
+	if r.windows == nil || r.wholeFromMs == pastUnread || r.startsAtLatest(0) ||
+		!slices.Contains(watermarkMs[:len(r.pipe.Spec().Inputs)], noTime) {
+		return pastUnread
+	}
+	return pastDropped
 }
 
 // beforeFirstRow limits the first time that a source gets while a rebuild waits for a watermark. The rows that it would
@@ -65,6 +80,9 @@ func (r *Executor) beginRebuild() error {
 		if ms != noTime {
 			v.untilMs[i], lowestMs = ms+r.windows.LatenessMs(), min(lowestMs, ms)
 		}
+	}
+	if r.wholeFromMs == pastDropped {
+		lowestMs = noTime / 2 // before any time, with room to subtract
 	}
 	if err := r.startOver(v); err != nil {
 		return err
@@ -227,7 +245,7 @@ func (r *Executor) endRebuild() error {
 
 // partWarning says which rows are withheld.
 func (r *Executor) partWarning() []string {
-	if r.windows == nil || r.wholeFromMs == noTime || r.wholeFromMs == pastUnread || r.lost == 0 {
+	if r.windows == nil || r.wholeFromMs == noTime || r.wholeFromMs >= pastDropped || r.lost == 0 {
 		return nil
 	}
 	return []string{fmt.Sprintf("rows that need messages from before %s are not written, and count as lost: "+

@@ -220,3 +220,27 @@ func TestTheFirstWatermarkClosesNoWindowBeforeItsRebuild(t *testing.T) {
 		}
 	}
 }
+
+func TestAReplacementRebuildsWindowsThatHaveNoWatermark(t *testing.T) {
+	const join = `SELECT count(*) AS n FROM l LEFT JOIN r ON r.id = l.id AND r._time BETWEEN l._time AND
+		l._time + INTERVAL '1 minute' GROUP BY TUMBLE(l._time, INTERVAL '1 second')`
+	for sql, messages := range map[string]int{perSecond: 1001, join: 1} {
+		for _, restart := range []bool{false, true} {
+			f := newStore(t, 1, "l", "r")
+			now := f.stopClock()
+			s := f.stage("out", sql, []string{"l", "r"}[:1+strings.Count(sql, "JOIN")]...)
+			f.produceTo("l", 0, timed(int(*now)+60e3, int(*now)+60e3+messages)...)
+			s.drain()
+			s.replaceBy(strings.Replace(sql, "AS n", "AS m", 1))
+			if restart {
+				s.restart()
+			}
+			s.runWithRestarts()
+			*now += 3600e3
+			s.drain()
+			if fmt.Sprint(s.rows) != fmt.Sprintf(`[{"m":%d}]`, min(messages, 1000)) || s.lost != 0 {
+				t.Errorf("%s, restart %v: %q, %d lost", sql, restart, s.rows, s.lost)
+			}
+		}
+	}
+}

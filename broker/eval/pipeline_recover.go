@@ -191,9 +191,9 @@ func (r *Executor) standInFor(text []byte, watermarkMs [engine.PipelineInputsMax
 	if text == nil {
 		text = firstText(r.pipe.Spec())
 	}
-	if d, err := r.compile(0, text); err == nil && d.paced != nil {
+	if d, err := r.compile(0, text); err == nil && d.windows != nil {
 		d.windows.Upgrade()
-		for i, ms := range watermarkMs {
+		for i, ms := range watermarkMs[:len(r.pipe.Spec().Inputs)] {
 			d.windows.StartAt(i, ms)
 		}
 		r.use(d)
