@@ -291,6 +291,9 @@ func (r *Executor) follow() error {
 		return nil
 	}
 	if spec.Discarded > r.revision {
+		if r.overdue() { // a rebuild takes those rows for written
+			return nil
+		}
 		return r.discard(r.watermarks())
 	}
 	d, err := r.compile(spec.Revision, spec.Text)

@@ -277,12 +277,11 @@ func (r *Executor) frontier() *Frontier {
 	if r.windows == nil {
 		return r.passedFrontier()
 	}
-	if r.pending() || r.rebuildIsDue() {
+	if r.pending() || r.overdue() || r.rebuildIsDue() {
 		return nil
 	}
 	f := &Frontier{Steps: r.steps, asOfMs: r.asOfMs}
 	ms, latest := int64(math.MaxInt64), r.latest()
-	overdue := true // rows that are due wait for the next step
 	for i := range r.pipe.Spec().Inputs {
 		s := &r.sources[i]
 		at, restMs := latest[i], never
@@ -291,16 +290,11 @@ func (r *Executor) frontier() *Frontier {
 			at = max(at, free)
 			_, restMs = r.timeWithoutMessages(s, max(at, 0)+1)
 		}
-		dueMs, due := r.windows.NextDue(i)
-		overdue = overdue && due && dueMs <= latest[i]
-		if due {
+		if dueMs, due := r.windows.NextDue(i); due {
 			at = min(at, dueMs-1)
 		}
 		ms, f.restMs = min(ms, at), max(f.restMs, restMs)
 		f.asOfMs = min(f.asOfMs, s.asOfMs) // readers time their waits by it, and ms is only as new as its writers' word
-	}
-	if overdue {
-		return nil
 	}
 	f.times = r.windows.RowTimes(ms)
 	return f

@@ -244,3 +244,35 @@ func TestAReplacementRebuildsWindowsThatHaveNoWatermark(t *testing.T) {
 		}
 	}
 }
+
+// The rows of one watermark take several steps.
+func TestAJoinWritesItsDueRowsBeforeItIsReplaced(t *testing.T) {
+	const (
+		messages = 500
+		from     = " FROM l LEFT JOIN r ON r.id = l.id AND r.ts BETWEEN l.ts AND l.ts + INTERVAL '10 seconds'"
+	)
+	for _, paused := range []bool{false, true} {
+		f := newStore(t, 1, "l", "r")
+		f.env.StepBytesMax = 8 << 20
+		s := f.stage("out", "SELECT l.pad"+from, "l", "r")
+		for ms := range messages {
+			f.produceTo("l", 0, fmt.Sprintf(`{"id":1,"ts":%d,"pad":%q}`, ms, strings.Repeat("x", 10e3)))
+		}
+		f.produceTo("l", 0, `{"id":2,"ts":1e5}`)
+		f.produceTo("r", 0, `{"id":3,"ts":1}`, `{"id":3,"ts":1e5}`)
+		for s.rows == nil && s.once().More {
+		}
+		if paused {
+			s.update(engine.PipelineUpdate{Paused: true})
+			s.run()
+		}
+		s.replaceBy("SELECT l.pad, l.extra" + from)
+		if paused {
+			s.restart()
+		}
+		s.drain()
+		if len(s.rows) != messages || s.revision != 1 {
+			t.Errorf("paused %v: %d rows, revision %d", paused, len(s.rows), s.revision)
+		}
+	}
+}

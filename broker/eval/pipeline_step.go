@@ -107,7 +107,7 @@ func (r *Executor) preparing() bool { return r.previewing || r.loading }
 
 // mustLeave returns why the pipeline cannot stay in memory, or nil.
 func (r *Executor) mustLeave() error {
-	if r.pipe.Spec().Paused {
+	if r.pipe.Spec().Paused && !r.overdue() { // it may be replaced while it is paused
 		return ErrPaused
 	}
 	if r.MayRun != nil && !r.MayRun(r.pipe) {
@@ -126,6 +126,9 @@ func (r *Executor) mustLeave() error {
 // read takes messages and moves time, until the step is full or neither is possible.
 func (r *Executor) read() error {
 	r.waitsFor = timeWait{}
+	if r.overdue() {
+		return r.logAdvance(0, r.latest()[0])
+	}
 	if err := r.queueUnread(); err != nil {
 		return err
 	}
@@ -158,6 +161,20 @@ func (r *Executor) full() bool {
 
 // pending reports whether closed windows have rows that are in no step yet.
 func (r *Executor) pending() bool { return r.flusher != nil && r.flusher.Pending() }
+
+// overdue reports whether the watermark has passed rows that are in no step yet. A join gives those in portions.
+func (r *Executor) overdue() bool {
+	if r.windows == nil {
+		return false
+	}
+	latest := r.latest()
+	for i := range r.pipe.Spec().Inputs {
+		if dueMs, due := r.windows.NextDue(i); !due || latest[i] == noTime || dueMs > latest[i] {
+			return false
+		}
+	}
+	return true
+}
 
 // take feeds the query the message of c, which is at the top of its heap, and advances.
 func (r *Executor) take(c *pipeCursor) error {
