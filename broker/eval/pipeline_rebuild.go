@@ -22,6 +22,7 @@ type rebuild struct {
 	latestMs    [engine.PipelineInputsMax]int64 // that it had; lower if a replacement allows more lateness
 	wholeFromMs int64
 	incomplete  bool // messages of the open windows are gone
+	givenUp     bool // it reads none, because of damage
 }
 
 // wholeFromMs is one of these until the rebuild.
@@ -125,12 +126,14 @@ func (r *Executor) startOver(v *rebuild) error {
 	return nil
 }
 
-// giveUpRebuild goes on without the open windows if err is damage, which waiting does not heal.
+// giveUpRebuild goes on without the open windows if err is damage, which waiting does not heal. Damage that is still in
+// the way then is a table's.
 func (r *Executor) giveUpRebuild(err error) error {
-	if !errors.Is(err, problem.Damaged) {
+	v := r.rebuild
+	if !errors.Is(err, problem.Damaged) || v.givenUp {
 		return err
 	}
-	v := r.rebuild
+	v.givenUp = true
 	v.wholeFromMs, v.incomplete = max(v.untilMs[0], v.untilMs[1])+1, true
 	return r.startOver(v)
 }

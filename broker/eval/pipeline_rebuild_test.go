@@ -1,10 +1,12 @@
 package eval
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
+	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
 )
@@ -274,5 +276,30 @@ func TestAJoinWritesItsDueRowsBeforeItIsReplaced(t *testing.T) {
 		if len(s.rows) != messages || s.revision != 1 {
 			t.Errorf("paused %v: %d rows, revision %d", paused, len(s.rows), s.revision)
 		}
+	}
+}
+
+func TestARebuildWaitsForADamagedTable(t *testing.T) {
+	f := newTableStore(t)
+	f.put(1, padded(7, 1))
+	s := f.lookingUp(summing)
+	f.produceTo("l", 0, timed(1, 2)...)
+	s.drain()
+	s.replaceBy(summing)
+	s.restart()
+	s.worker.readers[0] = damagedAt{f, f.topic("t").Partition(0).Stream(), 0}
+	r := s.once()
+	for i := 0; r.More && i < 100; i++ {
+		r = s.once()
+	}
+	if !errors.Is(r.Err, problem.Damaged) {
+		t.Fatalf("%+v", r)
+	}
+	s.restart()
+	s.worker.readers[0] = f
+	f.produceTo("l", 0, timed(1000, 1001)...)
+	s.drain()
+	if len(s.rows) != 1 || s.lost != 0 {
+		t.Errorf("%q, %d lost", s.rows, s.lost)
 	}
 }
