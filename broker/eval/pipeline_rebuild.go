@@ -216,10 +216,27 @@ func (r *Executor) rebuildSome() error {
 	if ready, err := r.prepare(); !ready {
 		return err
 	}
-	if err := r.readWithTables(); err != nil || r.entry.count > 0 {
+	if err := r.readWithTables(); err != nil {
+		return err
+	}
+	if err := r.noteDeleted(); err != nil || r.entry.count > 0 {
 		return err
 	}
 	return r.endRebuild()
+}
+
+// noteDeleted is for messages that retention has taken since the rebuild began.
+func (r *Executor) noteDeleted() error {
+	for _, c := range r.touched {
+		if floor := c.partition.Floor(); c.from+c.taken < c.read && c.from < floor {
+			goneMs, err := r.deletedBefore(&r.sources[c.source], c, c.between(min(floor, c.end), c.end, false))
+			if err != nil {
+				return err
+			}
+			r.rebuild.wholeFromMs = max(r.rebuild.wholeFromMs, goneMs)
+		}
+	}
+	return nil
 }
 
 // endRebuild is for when all messages were read, and all rows that are due were passed over.

@@ -303,3 +303,21 @@ func TestARebuildWaitsForADamagedTable(t *testing.T) {
 		t.Errorf("%q, %d lost", s.rows, s.lost)
 	}
 }
+
+func TestRetentionOvertakesARebuild(t *testing.T) {
+	const sql = "SELECT count(*) AS n FROM l GROUP BY TUMBLE(ts, INTERVAL '10 seconds')"
+	f := newStore(t, 1, "l")
+	s := f.stage("out", sql, "l")
+	f.produceTo("l", 0, timed(0, 9000)...)
+	s.drain()
+	s.replaceBy(sql)
+	for s.rebuild == nil && s.once().More {
+	}
+	s.once()
+	f.deleteBefore("l", 8000)
+	f.produceTo("l", 0, timed(9000, 20_001)...)
+	s.drain()
+	if fmt.Sprint(s.rows) != `[{"n":10000}]` || s.lost == 0 {
+		t.Errorf("%q, %d lost", s.rows, s.lost)
+	}
+}
