@@ -16,6 +16,9 @@ type RowTimes struct {
 	OtherMs int64
 }
 
+// TimeMsMin is what RowTimes have at most while a query has no watermark. Advance may ignore such a time.
+const TimeMsMin = -timeMsMax
+
 // Lowest returns what holds for the rows of both.
 func (t RowTimes) Lowest(u RowTimes) RowTimes {
 	both := RowTimes{map[string]int64{}, min(t.OtherMs, u.OtherMs)}

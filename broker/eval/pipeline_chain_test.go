@@ -129,3 +129,23 @@ func TestTheClockReachesTheEndOfAChain(t *testing.T) {
 		}
 	}
 }
+
+// The rows are those of another writer, or of an earlier one.
+func TestAReaderRestsWhileItsWriterHasNoWatermark(t *testing.T) {
+	for _, by := range []string{"_time", "window_start", "ts"} {
+		f := newStore(t, 1, "l", "mid")
+		now := f.stopClock()
+		f.produceTo("mid", 0, `{"window_start":1,"ts":1}`, `{"window_start":2,"ts":2}`)
+		writer := f.stage("mid", "SELECT window_start, count(*) AS n FROM l "+
+			"GROUP BY TUMBLE(ts, INTERVAL '7 seconds')", "l")
+		reader := f.stage("out", "SELECT count(*) AS n FROM mid GROUP BY TUMBLE("+by+", INTERVAL '1 second')", "mid")
+		*now += pipeSilenceMs
+		reader.drain()
+		writer.drain()
+		for reader.steps < 100 && reader.once().More {
+		}
+		if reader.counts.Scanned != 2 || !strings.Contains(reader.waits(), `pipeline "mid"`) {
+			t.Errorf("by %s: %d steps, %+v; it waits for %s", by, reader.steps, reader.counts, reader.waits())
+		}
+	}
+}

@@ -7,6 +7,7 @@ import (
 
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/query"
 )
 
 // sourceTime is what moves a source's event time besides the message at hand. Decision 0056 has the rules.
@@ -117,7 +118,7 @@ func (r *Executor) catchUp(c *pipeCursor) (moved bool, err error) {
 	}
 	latest := r.latest()[s.index]
 	dueMs, due := r.windows.NextDue(s.index)
-	if ms <= latest || (latest != noTime && r.paced == nil && (!due || ms < dueMs)) {
+	if ms <= max(latest, query.TimeMsMin) || (latest != noTime && r.paced == nil && (!due || ms < dueMs)) {
 		return false, nil
 	}
 	return true, r.logAdvance(s.index, ms)
