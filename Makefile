@@ -87,7 +87,7 @@ cluster: build ## start a cluster of three on this machine; ^C stops it
 	$(GO) build -o bin/cluster ./tools/cluster
 	@exec bin/cluster -bin bin/ayder $(CLUSTER)
 
-simulate: ## run clusters, clients and faults in virtual time, from seeds; needs Go 1.26.x
+simulate: ## run clusters, clients and faults in virtual time, from seeds; needs Go 1.27.x
 	@$(GO) run ./tools/simulate $(SIM)
 
 soak: ## use a server in every way at once, for an hour, and check every answer

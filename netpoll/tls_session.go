@@ -45,7 +45,7 @@ func newSession(socket net.Conn, config *tls.Config) *session {
 }
 
 // knownTLS is true for the release of Go whose crypto/tls was read for private. Tests run both ways.
-var knownTLS = strings.HasPrefix(runtime.Version(), "go1.26")
+var knownTLS = strings.HasPrefix(runtime.Version(), "go1.27")
 
 // private returns a field of c, so that records can be decrypted where they lie. Left to itself, crypto/tls allocates
 // for every read, and keeps a buffer of the largest record for as long as the connection lasts. With another release of

@@ -10,7 +10,7 @@
 //	make simulate SIM=-planted                     the faults of earlier releases, which random runs must find
 //	make simulate SIM='-run Random -seeds 1-200 -reach'   the share of runs that execute each rare branch
 //
-// The runtime is edited through go build's -overlay, so the installed Go stays as it is. It must be Go 1.26.
+// The runtime is edited through go build's -overlay, so the installed Go stays as it is. It must be Go 1.27.
 package main
 
 import (

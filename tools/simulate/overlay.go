@@ -12,7 +12,7 @@ import (
 
 // goRelease is the only release of Go whose runtime the edits are known to fit. The decision on the simulation, in
 // docs/decisions, says how to move to another.
-const goRelease = "go1.26"
+const goRelease = "go1.27"
 
 //go:embed runtime.go.txt
 var runtimeFile string
@@ -44,7 +44,10 @@ import (
 )
 
 func simHash(typ *abi.MapType, key unsafe.Pointer, seed uintptr) uintptr {
-	hash := typ.Hasher(key, seed)
+	return simMask(typ, typ.Hasher(key, seed))
+}
+
+func simMask(typ *abi.MapType, hash uintptr) uintptr {
 	if typ.Key.Pointers() && typ.Key.Kind() != abi.String {
 		return hash >> 32 << 32
 	}
@@ -52,7 +55,10 @@ func simHash(typ *abi.MapType, key unsafe.Pointer, seed uintptr) uintptr {
 }
 `
 
-var hasherCall = regexp.MustCompile(`([a-z.]+)\.Hasher\(`)
+var (
+	hasherCall = regexp.MustCompile(`([a-z.]+)\.Hasher\(`)
+	wordHash   = regexp.MustCompile(`hash = (memHash64.*)`) // keys of one word, such as pointers, bypass the Hasher
+)
 
 // edit replaces a text that occurs once in a file.
 type edit struct{ file, old, new string }
@@ -66,7 +72,8 @@ var goEdits = []edit{
 
 	// Randomness follows from the seed: maps, math/rand, select, and the order of simultaneous timers.
 	{"runtime/rand.go", "globalRand.state.Init(*seed)", "clear(seed[:]); $"},
-	{"runtime/rand.go", "mp.cheaprand = rand()", "mp.cheaprand = bootstrapRand()"},
+	{"runtime/rand.go", "mp.cheaprand = uint32(rand())", "mp.cheaprand = uint32(bootstrapRand())"},
+	{"runtime/rand.go", "mp.cheaprand64 = rand()", "mp.cheaprand64 = bootstrapRand()"},
 	{"runtime/rand.go", "func rand() uint64 {", "$ if getg().bubble != nil { return simRand() }"},
 	{"runtime/select.go", "cheaprandn(uint32(norder + 1))", "randn(uint32(norder + 1))"},
 	{"runtime/time.go", "t.rand = cheaprand()", ""}, // select comes here in the order of its channels' addresses
@@ -131,7 +138,8 @@ func goOverlay(src string) (overlay, error) {
 		if err != nil {
 			return nil, err
 		}
-		o[path] = hasherCall.ReplaceAllString(text, "simHash($1, ")
+		text = hasherCall.ReplaceAllString(text, "simHash($1, ")
+		o[path] = wordHash.ReplaceAllString(text, "hash = simMask(typ, $1)")
 	}
 	o[filepath.Join(src, "internal/runtime/maps/sim.go")] = mapsFile
 	o[filepath.Join(src, "runtime/sim.go")] = runtimeFile
