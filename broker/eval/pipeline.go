@@ -313,8 +313,8 @@ func (r *Executor) follow() error {
 }
 
 // discard starts the current definition without open windows, which a rebuild then makes. It keeps the watermarks, so
-// that no closed window gets another row, unless they are further ahead of the clock than the definition allows: that
-// is the way out after a wrong time.
+// that no closed window gets another row, unless they are well further ahead of the clock than the definition allows:
+// that is the way out after a wrong time.
 func (r *Executor) discard(watermarkMs [engine.PipelineInputsMax]int64) error {
 	spec := r.pipe.Spec()
 	d, err := r.compile(spec.Revision, spec.Text)
@@ -327,7 +327,8 @@ func (r *Executor) discard(watermarkMs [engine.PipelineInputsMax]int64) error {
 	}
 	for i := 0; i < len(spec.Inputs) && d.windows != nil; i++ {
 		r.sources[i].reachedMs = noTime // or a wrong time would count again
-		if clockMs := int64(r.env.Stamp()) + d.times.ShiftMs; watermarkMs[i] > clockMs+d.maxAheadMs() {
+		clockMs := int64(r.env.Stamp()) + d.times.ShiftMs
+		if watermarkMs[i] > clockMs+d.maxAheadMs()+rewindSlackMs {
 			watermarkMs[i] = clockMs - d.windows.LatenessMs()
 		}
 		d.windows.StartAt(i, watermarkMs[i])

@@ -321,3 +321,22 @@ func TestRetentionOvertakesARebuild(t *testing.T) {
 		t.Errorf("%q, %d lost", s.rows, s.lost)
 	}
 }
+
+func TestAReplacementWritesNoRowAgainAfterTheClockWasSetBackALittle(t *testing.T) {
+	const sql = "CREATE PIPELINE out INTO out AS " + perSecond
+	f := newStore(t, 1, "l")
+	now := f.stopClock()
+	fromMs := int(*now) - 5000
+	s := f.stage("out", sql, "l")
+	f.produceTo("l", 0, timed(fromMs, fromMs+2500)...)
+	s.drain()
+	*now -= 30_000
+	s.replaceBy(strings.Replace(sql, "AS n", "AS m", 1))
+	s.drain()
+	*now += 30_000
+	f.produceTo("l", 0, timed(fromMs+2500, fromMs+3500)...)
+	s.drain()
+	if fmt.Sprint(s.rows) != `[{"n":1000} {"n":1000} {"m":1000}]` {
+		t.Errorf("%q", s.rows)
+	}
+}

@@ -244,19 +244,20 @@ func (f *flow) punctual(r *reading) bool {
 		!f.had(clockFaults...)
 }
 
-// checkOnce holds whatever has happened.
+// checkOnce holds whatever has happened, except to the clock.
 func (f *flow) checkOnce(got []result, letters map[*reading]string) error {
 	seen := map[string]result{}
+	rewound := !f.clockBackAt.IsZero() && !f.discardedAt.IsZero() // a rebuild then opens windows again, and fills them
 	for _, row := range got {
 		for _, r := range row.members {
 			key := r.String()
 			if f.kind != "session" {
 				key += " in " + row.label
 			}
-			if first, twice := seen[key]; twice {
+			if first, twice := seen[key]; twice && !rewound {
 				return fmt.Errorf("%v is in two rows: %v, and %v", r, first, row)
 			}
-			if _, dead := letters[r]; dead {
+			if _, dead := letters[r]; dead && !rewound {
 				return fmt.Errorf("%v is a dead letter, and in the row %v", r, row)
 			}
 			seen[key] = row
