@@ -1,12 +1,14 @@
 package eval
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
 	"sync"
 
 	"ayder/engine"
+	"ayder/internal/record"
 	"ayder/query"
 )
 
@@ -19,10 +21,16 @@ type Frontier struct {
 	asOfMs uint64 // the log's time before which all that has arrived in its inputs was read
 	times  query.RowTimes
 	restMs int64 // until times move on without a message, or never
+
+	// ifStamped has times and restMs for the case that the server stamps the first message. nil: that has come.
+	ifStamped *Frontier
 }
 
 func (f *Frontier) same(g *Frontier) bool {
-	return g != nil && f.asOfMs == g.asOfMs && f.restMs == g.restMs &&
+	if f == nil || g == nil {
+		return f == g
+	}
+	return f.asOfMs == g.asOfMs && f.restMs == g.restMs && f.ifStamped.same(g.ifStamped) &&
 		f.times.OtherMs == g.times.OtherMs && maps.Equal(f.times.Of, g.times.Of)
 }
 
@@ -131,6 +139,10 @@ type sourceChain struct {
 	slowestWriter string
 	promisedMs    int64 // no row to come has an earlier event time. noTime: the writers do not know that time
 	limitMs       int64 // rows to come may have this event time
+
+	answeredMs uint64 // the oldest asOfMs of their frontiers
+	askedAt    int64  // since when it has waited for a newer one; 0: it has not
+	abandoned  bool   // the idle timeout has ended that wait
 }
 
 type chainWriter struct {
@@ -171,48 +183,95 @@ func HasLostTopic(e *engine.Engine, spec *engine.PipelineSpec) bool {
 func (r *Executor) scanWriters(s *pipeSource) {
 	s.previewed = s.writers != nil && r.windows != nil
 	s.promisedMs, s.limitMs = noTime, math.MaxInt64
-	s.restMs = 0
-	var slowest *Frontier
 	for i := range s.writers {
 		w := &s.writers[i]
 		w.seen = r.env.Chains.frontier(w.id)
-		f := w.seen
-		if f == nil {
-			f = &Frontier{times: query.RowTimes{OtherMs: noTime}}
-		}
+		s.asOfMs = min(s.asOfMs, w.frontier(false).asOfMs)
+	}
+	if s.asOfMs != s.answeredMs {
+		s.answeredMs, s.askedAt = s.asOfMs, 0
+	}
+	if s.abandoned = s.askedAt != 0 && r.outwaited(s.askedAt); s.abandoned {
+		s.asOfMs = r.asOfMs
+	}
+}
+
+// frontier is the one that was seen. With stamped, the server is taken to stamp the writer's first message.
+func (w *chainWriter) frontier(stamped bool) *Frontier {
+	switch {
+	case w.seen == nil:
+		return &Frontier{times: query.RowTimes{OtherMs: noTime}}
+	case stamped && w.seen.ifStamped != nil:
+		return w.seen.ifStamped
+	}
+	return w.seen
+}
+
+// together returns what holds for all writers, and the name of the one that is furthest behind.
+func (s *pipeSource) together(stamped bool) (times query.RowTimes, restMs int64, name string) {
+	var slowest *Frontier
+	for i := range s.writers {
+		f := s.writers[i].frontier(stamped)
 		if i == 0 {
-			s.times = f.times
+			times = f.times
 		} else {
-			s.times = s.times.Lowest(f.times)
+			times = times.Lowest(f.times)
 		}
-		s.asOfMs, s.restMs = min(s.asOfMs, f.asOfMs), max(s.restMs, f.restMs)
+		restMs = max(restMs, f.restMs)
 		if slowest == nil || f.times.OtherMs < slowest.times.OtherMs ||
 			(f.times.OtherMs == slowest.times.OtherMs && f.asOfMs < slowest.asOfMs) {
-			slowest, s.slowestWriter = f, w.name
+			slowest, name = f, s.writers[i].name
+		}
+	}
+	return times, restMs, name
+}
+
+// notePromise comes after the look at the partitions. A writer that has had no message is like an empty topic: the
+// clock goes on without it if it moves the rest of the source, or the outer side of a join.
+func (r *Executor) notePromise(s *pipeSource) {
+	clocked := func(w chainWriter) bool { return w.seen != nil && w.seen.restMs != never }
+	r.takePromise(s, s.stamps == record.ServerStamps || slices.ContainsFunc(s.writers, clocked))
+	for i := 0; s.index == 1 && i < len(r.sources); i++ {
+		if r.followsOther(&r.sources[i]) {
+			r.takePromise(&r.sources[i], true)
 		}
 	}
 }
 
-// notePromise comes after the look at the partitions. What the writers promise says nothing about a partition that has
-// messages of somebody else.
-func (r *Executor) notePromise(s *pipeSource) {
+func (r *Executor) takePromise(s *pipeSource, stamped bool) {
 	if s.writers == nil {
 		return
 	}
-	if slices.ContainsFunc(s.cursors, func(c *pipeCursor) bool { return c.end > 0 && !c.piped }) {
-		s.times.Of = nil
+	s.times, s.restMs, s.slowestWriter = s.together(stamped)
+	if s.abandoned {
+		s.restMs = never
 	}
-	s.limitMs = s.times.OtherMs
-	if s.previewed {
-		if name, ok := r.windows.TimeName(s.index); ok {
-			if ms, ok := s.times.Of[name]; ok {
-				s.promisedMs, s.limitMs = ms, ms
-			}
+	// In partitions with messages of somebody else, only the server's stamps are known beforehand.
+	if slices.ContainsFunc(s.cursors, func(c *pipeCursor) bool { return c.end > 0 && !c.piped }) {
+		ms, ok := s.times.Of[query.MetaTime]
+		s.times.Of = nil
+		unread := func(c *pipeCursor) bool { return c.read < c.end && !c.piped }
+		if ok && s.stamps == record.ServerStamps && !slices.ContainsFunc(s.cursors, unread) {
+			s.times.Of = map[string]int64{query.MetaTime: min(ms, r.stampedMs(r.env.Stamp()))}
 		}
+	}
+	s.promisedMs, s.limitMs = noTime, s.times.OtherMs
+	if ms, ok := r.eventTimeIn(s, s.times); ok {
+		s.promisedMs, s.limitMs = ms, ms
 	}
 	if s.limitMs < promiseMsMin {
 		s.promisedMs, s.limitMs = noTime, noTime
 	}
+}
+
+// eventTimeIn returns the one of these times that a source's windows go by.
+func (r *Executor) eventTimeIn(s *pipeSource, times query.RowTimes) (ms int64, ok bool) {
+	if r.windows == nil {
+		return 0, false
+	}
+	name, named := r.windows.TimeName(s.index)
+	ms, ok = times.Of[name]
+	return ms, ok && named
 }
 
 // promiseMsMin is far above the bounds that a writer gives before it has a watermark. Those can be below the earliest
@@ -253,6 +312,7 @@ func (r *Executor) await(s *pipeSource, waitMs int64) {
 		waitMs = min(max(waitMs, pipeClockCheckMin.Milliseconds()), pipeClockCheckMsMax) - int64(r.logMs-s.asOfMs)
 		if ask = waitMs <= 0; ask {
 			waitMs = pipeSilenceMs // in case it does not answer
+			s.askedAt = cmp.Or(s.askedAt, r.scannedAt)
 		}
 	}
 	if waitMs != never {
@@ -296,7 +356,37 @@ func (r *Executor) frontier() *Frontier {
 		ms, f.restMs = min(ms, at), max(f.restMs, restMs)
 		f.asOfMs = min(f.asOfMs, s.asOfMs) // readers time their waits by it, and ms is only as new as its writers' word
 	}
-	f.times = r.windows.RowTimes(ms)
+	f.times, f.ifStamped = r.windows.RowTimes(ms), r.frontierIfStamped()
+	return f
+}
+
+// frontierIfStamped returns nil unless no message has come, in this pipeline or in those before it.
+func (r *Executor) frontierIfStamped() *Frontier {
+	if r.counts.Scanned > 0 {
+		return nil
+	}
+	f, earliestMs := new(Frontier), int64(math.MaxInt64)
+	begun := func(w chainWriter) bool { return w.frontier(false).ifStamped == nil }
+	for i := range r.pipe.Spec().Inputs {
+		s := &r.sources[i]
+		if s.hasUnread() || s.stamps == record.OwnStamps || slices.ContainsFunc(s.writers, begun) {
+			return nil
+		}
+		in := query.RowTimes{Of: map[string]int64{query.MetaTime: r.stampedMs(r.clockMs)}, OtherMs: math.MaxInt64}
+		if s.writers != nil {
+			in, _, _ = s.together(true)
+		}
+		if r.windows == nil {
+			f.times = query.PassTimes(r.op, in)
+			return f
+		}
+		ms, ok := r.eventTimeIn(s, in)
+		if !ok || (s.written && r.wholeFromMs != noTime) { // a rebuild may bring earlier messages
+			return nil
+		}
+		earliestMs = min(earliestMs, ms)
+	}
+	f.times = r.windows.RowTimes(earliestMs)
 	return f
 }
 
@@ -328,7 +418,7 @@ func (r *Executor) scannedFrontier(s *pipeSource) *Frontier {
 	} else if ms, _ := r.timeByClock(s, 0); ms != noTime && !s.hasUnread() {
 		f.restMs, in.Of = 0, map[string]int64{query.MetaTime: ms}
 	}
-	f.times = query.PassTimes(r.op, in)
+	f.times, f.ifStamped = query.PassTimes(r.op, in), r.frontierIfStamped()
 	return f
 }
 

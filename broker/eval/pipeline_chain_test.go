@@ -2,11 +2,13 @@ package eval
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"ayder/engine"
+	"ayder/internal/record"
 )
 
 // stage creates a pipeline of a SELECT.
@@ -146,6 +148,144 @@ func TestAReaderRestsWhileItsWriterHasNoWatermark(t *testing.T) {
 		}
 		if reader.counts.Scanned != 2 || !strings.Contains(reader.waits(), `pipeline "mid"`) {
 			t.Errorf("by %s: %d steps, %+v; it waits for %s", by, reader.steps, reader.counts, reader.waits())
+		}
+	}
+}
+
+// passing lets time pass for a chain, which works every second.
+func passing(now *uint64, seconds int, chain ...*stepper) {
+	for range seconds {
+		drainAll(chain...)
+		*now += 1000
+		for _, s := range chain {
+			s.age(time.Second)
+			s.f.agedMs = 0
+			if at := &s.sources[0].askedAt; *at != 0 {
+				*at -= int64(time.Second)
+			}
+		}
+	}
+	drainAll(chain...)
+}
+
+// As in one statement, the clock goes on without an input that has never had a message.
+func TestTheClockPassesAWriterWithoutMessages(t *testing.T) {
+	const (
+		second = " GROUP BY TUMBLE(_time, INTERVAL '1 second')"
+		on     = " ON b.id = a.id AND b._time BETWEEN a._time AND a._time + INTERVAL '2 seconds'"
+	)
+	for _, writer := range []string{"SELECT id FROM %s", "SELECT max(id) AS id FROM %s" + second} {
+		for _, c := range []struct {
+			into, reader, rows string
+			stamps             record.Stamps
+		}{
+			{"a", "SELECT max(id) AS id FROM a" + second, `[{"id":1}]`, record.ServerStamps},
+			{"b", "SELECT a.id FROM a LEFT JOIN b" + on + " WHERE b.id IS NULL", `[{"id":1}]`, record.ServerStamps},
+			{"b", "SELECT a.id FROM b RIGHT JOIN a" + on + " WHERE b.id IS NULL", `[{"id":1}]`, record.ServerStamps},
+			{"a", "SELECT max(id) AS id FROM a" + second, `[]`, record.OwnStamps},
+			{"b", "SELECT a.id FROM a LEFT JOIN b" + on + " WHERE b.id IS NULL", `[]`, record.OwnStamps},
+		} {
+			f := newStore(t, 2, "l", "r", "passed", "a", "b")
+			now := f.stopClock()
+			f.stamps = c.stamps
+			inputs := []string{"a", c.into}
+			if c.into == "a" {
+				inputs = inputs[:1]
+			} else if strings.Contains(c.reader, "RIGHT") {
+				slices.Reverse(inputs)
+			}
+			chain := []*stepper{
+				f.stage("a", fmt.Sprintf(writer, "l"), "l"),
+				f.stage("passed", "SELECT * FROM r", "r"),
+				f.pipelineOf(&engine.PipelineSpec{
+					Name: "blank", Text: []byte("{" + statement(fmt.Sprintf(writer, "passed")) + "}"),
+					Into: f.topic(c.into).Partition(0).Stream(),
+				}, "passed"),
+				f.stage("out", c.reader, inputs...),
+			}
+			f.produceTo("l", 1, `{"id":1}`)
+			passing(now, 8, chain...)
+			reader := chain[3]
+			if fmt.Sprint(reader.rows) != c.rows {
+				t.Errorf("%s, %+v: %q; it waits for %s", writer, c, reader.rows, reader.waits())
+			}
+			f.produceTo("r", 0, `{"id":2}`)
+			passing(now, 8, chain...)
+			if reader.counts.Late != 0 {
+				t.Errorf("%s, %+v: the first message is late", writer, c)
+			}
+		}
+	}
+}
+
+// A writer that has read nothing learns from its input's last messages that the server stamps them.
+func TestTheClockPassesAWriterThatStartsAtTheEnd(t *testing.T) {
+	f := newStore(t, 1, "l", "r", "mid")
+	now := f.stopClock()
+	f.produceTo("r", 0, `{"id":0}`)
+	writer := f.pipelineOf(&engine.PipelineSpec{
+		Name: "mid", Text: []byte("{" + statement("SELECT * FROM r") + "}"), Into: f.topic("mid").Partition(0).Stream(),
+		Inputs: []engine.PipelineInput{{All: true, Topic: f.topic("r").ID(), Start: []uint64{1}}},
+	})
+	reader := f.stage("out", "SELECT l.id FROM l LEFT JOIN mid ON mid.id = l.id "+
+		"AND mid._time BETWEEN l._time AND l._time + INTERVAL '2 seconds'", "l", "mid")
+	f.produceTo("l", 0, `{"id":1}`)
+	passing(now, 4, writer, reader)
+	if fmt.Sprint(reader.rows) != `[{"id":1}]` {
+		t.Errorf("%q; it waits for %s", reader.rows, reader.waits())
+	}
+}
+
+// A pattern matches the output of a pipeline, and a topic that producers write to.
+func TestTheClockClosesWindowsOverRowsAndMessages(t *testing.T) {
+	for stamps, rows := range map[record.Stamps]string{record.ServerStamps: `[{"n":3}]`, record.OwnStamps: `[]`} {
+		f := newStore(t, 2, "l", "in.rows", "in.messages")
+		now := f.stopClock()
+		writer := f.stage("in.rows", "SELECT * FROM l", "l")
+		reader := f.stage("out", `SELECT count(*) AS n FROM "in.*" GROUP BY TUMBLE(_time, INTERVAL '5 seconds')`,
+			"in.*")
+		f.produceTo("l", 0, `{}`)
+		f.stamps = stamps
+		f.produceTo("in.messages", 1, `{}`)
+		passing(now, 3, writer, reader)
+		f.stamps = record.ServerStamps
+		f.produceTo("l", 0, `{}`)
+		passing(now, 1, writer, reader)
+		reader.restart()
+		passing(now, 2, writer, reader)
+		if fmt.Sprint(reader.rows) != rows {
+			t.Errorf("%v: %q; it waits for %s", stamps, reader.rows, reader.waits())
+		}
+	}
+}
+
+func TestAnIdleTimeoutEndsTheWaitForAWriter(t *testing.T) {
+	for _, by := range []string{"_time", "ts"} {
+		for _, restart := range []bool{false, true} {
+			f := newStore(t, 1, "l", "mid")
+			now := f.stopClock()
+			writer := f.stage("mid", "SELECT * FROM l", "l")
+			reader := f.stage("out", "CREATE PIPELINE p INTO out WITH (idle_timeout = INTERVAL '5 seconds') AS "+
+				"SELECT count(*) AS n FROM mid GROUP BY TUMBLE("+by+", INTERVAL '10 seconds')", "mid")
+			f.produceTo("l", 0, fmt.Sprintf(`{"ts":%d}`, *now))
+			drainAll(writer, reader)
+			if restart { // with the writer paused, so that it gives no frontier at all
+				f.env.Chains.Forget(writer.pipe.ID())
+				reader.restart()
+			}
+			passing(now, pipeHoldMsMin/1000-1, reader)
+			if reader.rows != nil {
+				t.Errorf("by %s, %t: %q, before a writer has had the time to recover", by, restart, reader.rows)
+			}
+			passing(now, 15, reader)
+			if fmt.Sprint(reader.rows) != `[{"n":1}]` {
+				t.Errorf("by %s, %t: %q; it waits for %s", by, restart, reader.rows, reader.waits())
+			}
+			f.produceTo("l", 0, fmt.Sprintf(`{"ts":%d}`, *now+10e3))
+			passing(now, 30, writer, reader)
+			if len(reader.rows) != 2 || reader.counts.Late != 0 {
+				t.Errorf("by %s, %t: %q and %+v, after the writer is back", by, restart, reader.rows, reader.counts)
+			}
 		}
 	}
 }

@@ -206,11 +206,16 @@ func (r *Executor) waitedOut(s *pipeSource, ms int64) int64 {
 	if s.heldSince == 0 || r.latest()[s.index] >= s.heldMs {
 		s.heldSince, s.heldMs = r.scannedAt, ms
 	}
-	if timeoutMs := r.times.IdleTimeoutMs; timeoutMs != nil && r.rebuild == nil &&
-		(r.scannedAt-s.heldSince)/1e6 >= max(*timeoutMs, pipeHoldMsMin) {
+	if r.outwaited(s.heldSince) {
 		return s.heldMs
 	}
 	return noTime
+}
+
+// outwaited reports whether the idle timeout ends a wait for a partition or a writer that is behind.
+func (r *Executor) outwaited(since int64) bool {
+	timeoutMs := r.times.IdleTimeoutMs
+	return timeoutMs != nil && r.rebuild == nil && (r.scannedAt-since)/1e6 >= max(*timeoutMs, pipeHoldMsMin)
 }
 
 // slowest finds the partition that is furthest behind among those that were read to their end, and how far it lets the
@@ -264,7 +269,9 @@ func (r *Executor) noteDrained(c *pipeCursor) {
 // noteTaken notes that the query was given c's message.
 func (r *Executor) noteTaken(c *pipeCursor) {
 	s, ms := &r.sources[c.source], c.times[c.i]
-	s.noteStamps(c.head().stamps)
+	if !c.piped { // the writer speaks for those
+		s.noteStamps(c.head().stamps)
+	}
 	if r.windows == nil || r.rebuild != nil || ms == noTime {
 		return
 	}

@@ -242,13 +242,23 @@ func (s *pipeSource) followsClock() bool {
 // timeByClock is for a source whose messages the server stamps. A side of a join that has no messages is taken to be
 // like the other only if that has rows without it.
 func (r *Executor) timeByClock(s *pipeSource, needMs int64) (ms, waitMs int64) {
-	other := &r.sources[1-s.index]
-	likeOther := r.paced != nil && !s.written && s.clock == nil && r.paced.Outer(other.index) && other.followsClock()
+	likeOther := !s.written && s.clock == nil && r.followsOther(s)
 	if s.previewed || s.writers != nil || (!s.followsClock() && !likeOther) {
 		return noTime, never
 	}
-	ms = min(int64(r.visibleBeforeMs)-1, int64(r.clockMs)-clockGraceMs)
+	ms = r.stampedMs(r.clockMs)
 	return ms, needMs - ms
+}
+
+// followsOther reports whether a side of a join goes by the clock until its first message.
+func (r *Executor) followsOther(s *pipeSource) bool {
+	other := &r.sources[1-s.index]
+	return r.paced != nil && r.paced.Outer(other.index) && other.followsClock()
+}
+
+// stampedMs is a time before those of all messages that the server has stamped, and that the last scan has not found.
+func (r *Executor) stampedMs(clockMs uint64) int64 {
+	return min(int64(r.visibleBeforeMs)-1, int64(clockMs)-clockGraceMs)
 }
 
 // timeByStrays is for the times of messages that could not move the watermark when they were taken.
@@ -277,12 +287,12 @@ func (r *Executor) timeWhenIdle(s *pipeSource, needMs int64) (ms, waitMs int64) 
 		return noTime, never
 	}
 	silentMs := (r.scannedAt - max(s.grewAt, r.startedAt)) / 1e6
-	if silentMs < *timeoutMs {
+	if silentMs < *timeoutMs || s.asOfMs == 0 { // a writer that has yet to recover is not silent
 		return noTime, *timeoutMs - silentMs
 	}
 	latest := r.latest()
 	if !s.idle {
-		s.idle, s.idleFromMs = true, max(latest[s.index], s.reachedMs)
+		s.idle, s.idleFromMs = true, max(latest[s.index], s.reachedMs, s.promisedMs)
 	}
 	ms, waitMs = noTime, never
 	if s.idleFromMs != noTime {
