@@ -11,6 +11,7 @@ const (
 type pair struct {
 	key   []byte // see appendKey
 	sides [2]half
+	alone bool // its message can have no partner
 }
 
 // half is a row's message of one side.
@@ -99,7 +100,7 @@ func (j *joiner) push(side uint8, m *Message) bool {
 	case errUnwanted:
 		return true
 	case errUntimed:
-		return j.emitUnmatched(&joinEntry{timeMs: r.timeMs, side: side}, nil, r.render(false))
+		return j.emitAlone(&joinEntry{timeMs: r.timeMs, side: side}, nil, r.render(false))
 	default:
 		j.skip(side, m, why)
 		return true
@@ -123,7 +124,7 @@ func (j *joiner) push(side uint8, m *Message) bool {
 	case r.unwanted, !r.keyed && !j.outer[side]:
 		return true
 	case !r.keyed:
-		return j.emitUnmatched(&e, r.key, r.render(j.missingEmpty))
+		return j.emitAlone(&e, r.key, r.render(j.missingEmpty))
 	}
 	return j.admit(&e, r)
 }
@@ -381,6 +382,14 @@ func (j *joiner) emitUnmatched(e *joinEntry, key, shown []byte) bool {
 	}
 	j.tallies[e.side].outer++
 	return true
+}
+
+// emitAlone is emitUnmatched for a message without a time or a key.
+func (j *joiner) emitAlone(e *joinEntry, key, shown []byte) bool {
+	j.row.alone = true
+	ok := j.emitUnmatched(e, key, shown)
+	j.row.alone = false
+	return ok
 }
 
 func (e *joinEntry) half(shown []byte) half {

@@ -172,6 +172,7 @@ func (o *joinOperator) give(p *pair, row Row) bool {
 // sinceMs is Row.SinceMs. With dedupe_once it covers the rivals of the row's messages, but not their rivals in turn.
 func (o *joinOperator) sinceMs(p *pair) int64 {
 	switch l, r := &p.sides[leftSide], &p.sides[rightSide]; {
+	case p.alone:
 	case !l.present || !r.present:
 		return p.timeMs() - o.sizeMs
 	case o.once:

@@ -100,7 +100,7 @@ func ParsePath(s string) (Path, error) {
 	return p, nil
 }
 
-// Pair is the SinceMs of a row that is made of two messages, and needs no others.
+// Pair is the SinceMs of a row that is made of two messages, or of one that can have no partner, and needs no others.
 const Pair = math.MaxInt64
 
 // Row is a line of output.

@@ -340,3 +340,19 @@ func TestAReplacementWritesNoRowAgainAfterTheClockWasSetBackALittle(t *testing.T
 		t.Errorf("%q", s.rows)
 	}
 }
+
+// A message without a time or a key has no partner, whatever the pipeline has not read.
+func TestARowThatNeedsNoOtherMessageIsNotWithheld(t *testing.T) {
+	const sql = "CREATE PIPELINE p INTO out WITH (start = 'latest') AS SELECT l.n FROM l LEFT JOIN r " +
+		"ON r.id = l.id AND r.ts BETWEEN l.ts AND l.ts + INTERVAL '2 seconds'"
+	f := newStore(t, 1, "l", "r")
+	now := f.stopClock()
+	s := f.stage("out", sql, "l", "r")
+	s.drain()
+	s.replaceBy(sql)
+	f.produceTo("l", 0, `{"n":1,"id":1}`, fmt.Sprintf(`{"n":2,"ts":%d}`, *now+60e3))
+	passing(now, 3, s)
+	if fmt.Sprint(s.rows) != `[{"n":1} {"n":2}]` || s.lost != 0 {
+		t.Errorf("%q, %d lost", s.rows, s.lost)
+	}
+}
