@@ -3,7 +3,7 @@
 # Container engines block io_uring by default, and the server then falls back to epoll.
 # deploy/seccomp.json allows it: docker run --security-opt seccomp=deploy/seccomp.json …
 
-FROM golang:1.26-bookworm AS build
+FROM golang:1.27-bookworm AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

@@ -2,6 +2,6 @@
 // ours imports them, bench/suite builds and starts them as processes.
 module ayder
 
-go 1.26.0
+go 1.27.0
 
-require github.com/nats-io/nats-server/v2 v2.15.2
+require github.com/nats-io/nats-server/v2 v2.15.4
