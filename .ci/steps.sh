@@ -8,7 +8,6 @@ regular race 280
 regular simulation 130
 regular compat 40
 regular sqlite 30
-regular python 15
 regular build 40
 regular lint 50
 
@@ -126,11 +125,6 @@ step_simulation() { make simulate; }
 step_modules() { make lint-rest; }
 
 step_compat() { all_tests -skip "$own_step_tests" ./test/compat; }
-
-step_python() {
-	need conda_forge newest-python python python
-	all_tests -run NewestPython ./test/clients
-}
 
 step_sqlite() { make sqlite; }
 

@@ -56,8 +56,8 @@ install_axe() {
 
 # client_languages checks that clients/install.sh can get the pinned ruff, mypy, tsc and Biome.
 client_languages() {
-	{ command -v npm >/dev/null && python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))'; } ||
-		lacking "the tools of the client libraries" "npm, and Python 3.11 with venv"
+	{ command -v npm >/dev/null && python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 15))'; } ||
+		lacking "the tools of the client libraries" "npm, and Python 3.15 with venv"
 }
 
 # whole_history checks that the releases can be built. The first is an ancestor of the others.

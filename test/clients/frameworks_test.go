@@ -154,19 +154,6 @@ func TestPythonInWholeProgramsAndOnTheWire(t *testing.T) {
 		"test_loops", "test_pipelining", "test_process", "test_produce", "test_wire").finish()
 }
 
-// A consumer relies on when iterators are dropped and closed, which a new version of Python may change.
-func TestLoopsOnTheNewestPython(t *testing.T) {
-	testkit.Slow(t)
-	t.Parallel()
-	newest := root + "/bin/newest-python/bin/python"
-	if _, err := os.Stat(newest); err != nil {
-		t.Skipf("run .ci/run python first: %v", err)
-	}
-	_, env := serve(t)
-	env = append(env, "PYTHONPATH="+root+"/clients/python:"+root+"/clients/python/tests")
-	start(t, env, newest, "-B", "-W", "error", "-m", "unittest", "-v", "test_loops").finish()
-}
-
 // The project is installed by the README's first way. These are the others.
 func TestPythonInstallsFromGitAndFromAWheel(t *testing.T) {
 	begin(t)

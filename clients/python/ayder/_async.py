@@ -1,7 +1,7 @@
 """The client for asyncio."""
 
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
-from typing import Any, Concatenate, ParamSpec, Self, TypeVar
+from typing import Any, Concatenate, Self
 
 from ._calls import Calls, named_like
 from ._consumer import BaseConsumer, Consuming, Handle, Iterators
@@ -13,11 +13,8 @@ from ._streams import Stream
 from ._values import Record
 from ._window import BATCH_BYTES_DEFAULT, IN_FLIGHT_DEFAULT, Settings
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
-
-async def _iterate(source: Stream[T]) -> AsyncGenerator[T, None]:
+async def _iterate[T](source: Stream[T]) -> AsyncGenerator[T]:
     try:
         while (item := await source.next()) is not None:
             yield item
@@ -25,7 +22,7 @@ async def _iterate(source: Stream[T]) -> AsyncGenerator[T, None]:
         await source.close()
 
 
-async def _run_loop(handle: Handle, loop: Loop) -> AsyncGenerator[Any, None]:
+async def _run_loop(handle: Handle, loop: Loop) -> AsyncGenerator[Any]:
     try:
         with loop:
             while items := await handle.consuming.next(loop):
@@ -35,12 +32,12 @@ async def _run_loop(handle: Handle, loop: Loop) -> AsyncGenerator[Any, None]:
         del handle  # A cancelled task keeps this frame.
 
 
-class AsyncConsumer(BaseConsumer, AsyncIterator[T]):
+class AsyncConsumer[T](BaseConsumer, AsyncIterator[T]):
     """Is like Consumer, with `async for` and anext(). Use it in `async with`, so that it leaves its group at once."""
 
     def __init__(self, consuming: Consuming) -> None:
         super().__init__(consuming)
-        self._iterators: Iterators[AsyncGenerator[T, None]] = Iterators(consuming, _run_loop)
+        self._iterators: Iterators[AsyncGenerator[T]] = Iterators(consuming, _run_loop)
 
     async def commit(self) -> None:
         """Commits all that has been yielded, including the current record or batch. A refusal raises ServerError.
@@ -61,7 +58,7 @@ class AsyncConsumer(BaseConsumer, AsyncIterator[T]):
     async def __aexit__(self, *_: object) -> None:
         await self.aclose()
 
-    def __aiter__(self) -> AsyncGenerator[T, None]:
+    def __aiter__(self) -> AsyncGenerator[T]:
         return self._iterators.new()
 
     async def __anext__(self) -> T:
@@ -88,19 +85,19 @@ class AsyncProducer(Sender):
         await self._leave(failing=kind is not None)
 
 
-def _consuming(
+def _consuming[**P, T](
     method: Callable[Concatenate[Calls, P], Consuming], _: type[T]
-) -> Callable[Concatenate["AsyncClient", P], AsyncConsumer[T]]:
-    def call(self: "AsyncClient", /, *args: P.args, **kwargs: P.kwargs) -> AsyncConsumer[T]:
+) -> Callable[Concatenate[AsyncClient, P], AsyncConsumer[T]]:
+    def call(self: AsyncClient, /, *args: P.args, **kwargs: P.kwargs) -> AsyncConsumer[T]:
         return AsyncConsumer(method(self, *args, **kwargs))
 
     return named_like(method, call)
 
 
-def _streaming(
+def _streaming[**P, T](
     method: Callable[Concatenate[Calls, P], Stream[T]],
-) -> Callable[Concatenate["AsyncClient", P], AsyncGenerator[T, None]]:
-    def call(self: "AsyncClient", /, *args: P.args, **kwargs: P.kwargs) -> AsyncGenerator[T, None]:
+) -> Callable[Concatenate[AsyncClient, P], AsyncGenerator[T]]:
+    def call(self: AsyncClient, /, *args: P.args, **kwargs: P.kwargs) -> AsyncGenerator[T]:
         return _iterate(method(self, *args, **kwargs))
 
     return named_like(method, call)

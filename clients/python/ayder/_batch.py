@@ -66,7 +66,7 @@ class Batch:
         if with_results:
             self._results = {i: each.result for i, each in enumerate(messages) if isinstance(each, Submitted)}
 
-    def halves(self) -> list["Batch"]:
+    def halves(self) -> list[Batch]:
         """Returns two new batches with its messages."""
         count, messages = self.count // 2, list(split(self.body, self._sizes))
         front = Batch(self.start)

@@ -6,7 +6,7 @@ import os
 import ssl
 from collections.abc import Callable, Coroutine, Generator, Iterator, Mapping, Sequence
 from inspect import iscoroutinefunction
-from typing import Any, Concatenate, ParamSpec, Self, TypeVar
+from typing import Any, Concatenate, Self
 from weakref import WeakSet
 
 from ._calls import Calls, named_like
@@ -20,9 +20,6 @@ from ._streams import Stream
 from ._transport import Transport, time_of
 from ._values import Job, Position, Record
 from ._window import BATCH_BYTES_DEFAULT, IN_FLIGHT_DEFAULT, Settings
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 _transports = WeakSet[Transport]()
 
@@ -44,7 +41,7 @@ class BlockingCalls(Calls):
         return transport
 
 
-def _iterate(source: Stream[T]) -> Generator[T, None, None]:
+def _iterate[T](source: Stream[T]) -> Generator[T]:
     try:
         while (item := run(source.next())) is not None:
             yield item
@@ -52,13 +49,13 @@ def _iterate(source: Stream[T]) -> Generator[T, None, None]:
         run(source.close())
 
 
-def _run_loop(handle: Handle, loop: Loop) -> Generator[Any, None, None]:
+def _run_loop(handle: Handle, loop: Loop) -> Generator[Any]:
     with loop:
         while items := run(handle.consuming.next(loop)):
             yield from items
 
 
-class Consumer(BaseConsumer, Iterator[T]):
+class Consumer[T](BaseConsumer, Iterator[T]):
     """What `consume` and `batches` return.
 
     A record or batch is finished when the same iterator, or next(), asks for another. Without `auto_commit`, only a
@@ -74,7 +71,7 @@ class Consumer(BaseConsumer, Iterator[T]):
 
     def __init__(self, consuming: Consuming) -> None:
         super().__init__(consuming)
-        self._iterators: Iterators[Generator[T, None, None]] = Iterators(consuming, _run_loop)
+        self._iterators: Iterators[Generator[T]] = Iterators(consuming, _run_loop)
 
     def commit(self) -> None:
         """Commits all that has been yielded, including the current record or batch. A refusal raises ServerError.
@@ -93,17 +90,17 @@ class Consumer(BaseConsumer, Iterator[T]):
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def __iter__(self) -> Generator[T, None, None]:
+    def __iter__(self) -> Generator[T]:
         return self._iterators.new()
 
     def __next__(self) -> T:
         return next(self._iterators.for_next())
 
 
-def _sending(
+def _sending[**P](
     method: Callable[Concatenate[Sender, P], Coroutine[Any, Any, None]],
-) -> Callable[Concatenate["Producer", P], None]:
-    def call(self: "Producer", /, *args: P.args, **kwargs: P.kwargs) -> None:
+) -> Callable[Concatenate[Producer, P], None]:
+    def call(self: Producer, /, *args: P.args, **kwargs: P.kwargs) -> None:
         run(method(self._sender, *args, **kwargs))
 
     return named_like(method, call)
@@ -127,10 +124,10 @@ class Submission:
         return run(self._submission.result(deadline=deadline))
 
 
-def _submitting(
+def _submitting[**P](
     method: Callable[Concatenate[Sender, P], Coroutine[Any, Any, AsyncSubmission]],
-) -> Callable[Concatenate["Producer", P], Submission]:
-    def call(self: "Producer", /, *args: P.args, **kwargs: P.kwargs) -> Submission:
+) -> Callable[Concatenate[Producer, P], Submission]:
+    def call(self: Producer, /, *args: P.args, **kwargs: P.kwargs) -> Submission:
         return Submission(run(method(self._sender, *args, **kwargs)))
 
     return named_like(method, call)
@@ -178,28 +175,28 @@ class Producer:
     close = _sending(Sender.close)
 
 
-def _blocking(
+def _blocking[**P, T](
     method: Callable[Concatenate[Calls, P], Coroutine[Any, Any, T]],
-) -> Callable[Concatenate["Client", P], T]:
-    def call(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> T:
+) -> Callable[Concatenate[Client, P], T]:
+    def call(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> T:
         return run(method(self._calls, *args, **kwargs))
 
     return named_like(method, call)
 
 
-def _consuming(
+def _consuming[**P, T](
     method: Callable[Concatenate[Calls, P], Consuming], _: type[T]
-) -> Callable[Concatenate["Client", P], Consumer[T]]:
-    def call(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> Consumer[T]:
+) -> Callable[Concatenate[Client, P], Consumer[T]]:
+    def call(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> Consumer[T]:
         return Consumer(method(self._calls, *args, **kwargs))
 
     return named_like(method, call)
 
 
-def _streaming(
+def _streaming[**P, T](
     method: Callable[Concatenate[Calls, P], Stream[T]],
-) -> Callable[Concatenate["Client", P], Generator[T, None, None]]:
-    def call(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> Generator[T, None, None]:
+) -> Callable[Concatenate[Client, P], Generator[T]]:
+    def call(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> Generator[T]:
         return _iterate(method(self._calls, *args, **kwargs))
 
     return named_like(method, call)

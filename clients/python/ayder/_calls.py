@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import update_wrapper
 from time import monotonic
-from typing import Any, Literal, SupportsIndex, TypeVar
+from typing import Any, Literal, SupportsIndex
 
 from ._cluster import PROBE_SECONDS
 from ._consumer import Consuming
@@ -50,10 +50,8 @@ from .op import Op
 
 NO_EVENT = str(1 << 62)  # The leader answers an id that no change has with the current state.
 
-F = TypeVar("F", bound=Callable[..., object])
 
-
-def named_like(method: Callable[..., object], call: F) -> F:
+def named_like[F: Callable[..., object]](method: Callable[..., object], call: F) -> F:
     """Gives a client's method the name and the help of the one that it calls here."""
     update_wrapper(call, method)
     call.__name__ = method.__name__.removeprefix("_")

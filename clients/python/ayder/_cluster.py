@@ -4,7 +4,6 @@ import math
 from collections.abc import Awaitable, Callable
 from functools import partial
 from time import monotonic
-from typing import TypeVar
 
 from ._http import OVERDUE_SECONDS, Server
 from ._io import IO, BackgroundTask, Signal
@@ -12,8 +11,6 @@ from ._io import IO, BackgroundTask, Signal
 PROBE_SECONDS = 1.0  # A server has this long to say that it is alive.
 ASK_SECONDS_MAX = 2 * PROBE_SECONDS  # Nobody waits longer for probes, which a name's resolution can hold up.
 SEARCH_EVERY_SECONDS = 10.0  # A client in use looks for the leader this often, since a follower forwards unnoticed.
-
-T = TypeVar("T")
 
 
 class Cluster:
@@ -86,7 +83,7 @@ async def _probe(server: Server) -> bool | None:
     return status == 200
 
 
-async def ask_all(
+async def ask_all[T](
     io: IO, servers: list[Server], ask: Callable[[Server], Awaitable[T]], enough: Callable[[T], bool]
 ) -> dict[Server, T]:
     """Asks servers side by side, and returns the answers so far once one is enough or all have come."""

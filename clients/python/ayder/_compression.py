@@ -1,7 +1,6 @@
 """Compression of batches and pages, and when it pays."""
 
 import math
-import sys
 import zlib
 from contextlib import suppress
 from functools import cache, partial
@@ -49,9 +48,9 @@ class Bandwidth:
 
 @cache
 def _zstd() -> Any:
-    """Python 3.14 has it, and older ones may have its backport."""
+    """A Python that was built without libzstd lacks it."""
     with suppress(ImportError):
-        return import_module("compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd")
+        return import_module("compression.zstd")
     return None
 
 

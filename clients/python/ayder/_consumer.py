@@ -9,7 +9,6 @@ import math
 import sys
 import threading
 from collections.abc import Callable, Iterable
-from typing import Generic, TypeVar
 from weakref import ref
 
 from ._errors import AyderError, log
@@ -20,8 +19,6 @@ from ._membership import Group
 from ._pages import Place
 from ._transport import Transport
 from ._values import Record
-
-G = TypeVar("G")  # It is a generator, plain or asynchronous.
 
 DROPS_AT_ONCE = sys.implementation.name == "cpython"  # Elsewhere the iterator of a failed loop stays alive for a while.
 UNWIND_PAUSES = 16  # Each async generator around a dropped loop takes half a pause to close.
@@ -198,7 +195,7 @@ class Handle:
         self.consuming.drop()
 
 
-class Iterators(Generic[G]):
+class Iterators[G]:  # G is a generator, plain or asynchronous.
     """Makes a consumer's iterators, and keeps only that of next() alive."""
 
     def __init__(self, consuming: Consuming, run_loop: Callable[[Handle, Loop], G]) -> None:

@@ -103,7 +103,7 @@ class Feed:
         self._response = Response(self._transport, call, self._bandwidth)
         await self._response.attempts.send_ahead()
 
-    def _learn_from(self, response: "Response") -> None:
+    def _learn_from(self, response: Response) -> None:
         # The next page may not shrink, so the pace is that at which this response would have come plain.
         ratio = 1 + response.saved / response.size
         self._pace.measure(

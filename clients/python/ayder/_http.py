@@ -240,7 +240,7 @@ class Connection:
         if data:
             try:
                 self._unsent = self._unsent[self._socket.send(data) :]
-            except (BlockingIOError, ConnectionError):  # Reading will find the failure, or a refusal before it.
+            except BlockingIOError, ConnectionError:  # Reading will find the failure, or a refusal before it.
                 self.sent = False
             else:
                 self.sent = not self._unsent

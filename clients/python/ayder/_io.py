@@ -19,12 +19,11 @@ from collections.abc import Awaitable, Callable, Coroutine, Generator, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
 from inspect import isawaitable, iscoroutine
-from typing import Any, TypeVar
+from typing import Any
 
 PAUSE_TURNS = 4  # A task runs two turns of an event loop after its timer or socket is due, and may need both.
 LONG_WORK_SECONDS = 0.001  # After this, as for compressing, responses are read before the next request is made.
 
-T = TypeVar("T")
 Work = Callable[[], Coroutine[Any, Any, object]]
 Ready = Callable[[socket.socket, bool, float], Awaitable[bool]]
 
@@ -90,14 +89,14 @@ class IO(ABC):
             if task.running:
                 await self.wait(task.ended, seconds=end - time.monotonic())
 
-    def exchanges(self) -> "Exchanges":
+    def exchanges(self) -> Exchanges:
         return Exchanges(self)
 
     def is_cancelling(self) -> bool:
         """Tells whether the caller is a task that was cancelled, and should not wait for other tasks."""
         return False
 
-    async def compute(self, work: Callable[[], T]) -> T:
+    async def compute[T](self, work: Callable[[], T]) -> T:
         """Returns the result of long work that releases the interpreter's lock."""
         return work()
 
@@ -122,12 +121,12 @@ class IO(ABC):
         """Returns what socket.getaddrinfo does. It may take longer than `seconds`, but ends at the deadline."""
 
     @abstractmethod
-    async def call(self, handler: Callable[[T], object], argument: T, interrupt: Signal) -> None:
+    async def call[T](self, handler: Callable[[T], object], argument: T, interrupt: Signal) -> None:
         """Runs a program's handler to its end. Whatever goes wrong in there is raised as an Exception."""
 
 
 class Threads(IO):
-    def exchanges(self) -> "Exchanges":
+    def exchanges(self) -> Exchanges:
         return PolledExchanges(self)
 
     def start(self, work: Work) -> Task:
@@ -188,7 +187,7 @@ class Threads(IO):
             raise errors[0] if errors else TimeoutError
         return found
 
-    async def call(self, handler: Callable[[T], object], argument: T, interrupt: Signal) -> None:
+    async def call[T](self, handler: Callable[[T], object], argument: T, interrupt: Signal) -> None:
         try:
             result = handler(argument)
         except Exception:
@@ -206,7 +205,7 @@ class Asyncio(IO):
     def is_cancelling(self) -> bool:
         return bool((task := asyncio.current_task()) and task.cancelling())
 
-    async def compute(self, work: Callable[[], T]) -> T:
+    async def compute[T](self, work: Callable[[], T]) -> T:
         """The loop's own executor may be full of the program's threads, which wait for this client."""
 
         def main() -> None:
@@ -275,7 +274,7 @@ class Asyncio(IO):
         async with asyncio.timeout(min(seconds, deadline - time.monotonic())):
             return await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
 
-    async def call(self, handler: Callable[[T], object], argument: T, interrupt: Signal) -> None:
+    async def call[T](self, handler: Callable[[T], object], argument: T, interrupt: Signal) -> None:
         async def handle() -> None:
             if isawaitable(result := handler(argument)):
                 await result
@@ -399,7 +398,7 @@ class Changes:
             if not waiter.is_set:
                 waiter.set()
 
-    async def wait(self, attempt: Callable[[], T], until: float = math.inf) -> T:
+    async def wait[T](self, attempt: Callable[[], T], until: float = math.inf) -> T:
         """Repeats an attempt after each change, until its result is true or the time has come."""
         while True:
             self._waiters.add(changed := Signal())
@@ -433,7 +432,7 @@ class BackgroundTask:
             await self._io.wait(self._task.ended, stop, seconds=seconds)
 
 
-def run(coroutine: Coroutine[Any, Any, T]) -> T:
+def run[T](coroutine: Coroutine[Any, Any, T]) -> T:
     """Returns the result of a coroutine that waits through Threads."""
     try:
         coroutine.send(None)

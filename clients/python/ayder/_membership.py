@@ -149,7 +149,7 @@ class Membership:
                     # Its failures do not use the budget, since the caller may be busy until the outage is over.
                     await self._heartbeat(stop=left, deadline=monotonic() + session / 2, budget=None)
                     self.budget.failing_since = None
-            except (AyderError, ValueError, TypeError, KeyError):  # A proxy's page may be anything, or empty.
+            except AyderError, ValueError, TypeError, KeyError:  # A proxy's page may be anything, or empty.
                 self._renewed_at = -math.inf  # So `confirm` finds out what is wrong.
 
     async def confirm(self) -> None:

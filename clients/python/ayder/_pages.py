@@ -194,5 +194,5 @@ def _headers(extras: Iterable[bytes], all_flags: Iterable[int]) -> Iterator[dict
             yield None
 
 
-def _is_all(column: "array[int]", value: int) -> bool:
+def _is_all(column: array[int], value: int) -> bool:
     return column == array("I", [value]) * len(column)

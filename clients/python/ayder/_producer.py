@@ -20,7 +20,7 @@ from ._transport import CLEANUP_SECONDS, Transport, path_of, time_of
 from ._values import Position
 from ._window import Settings, Window
 
-_busy: dict[object, "Producing"] = {}  # It has an entry for each task of a producer.
+_busy: dict[object, Producing] = {}  # It has an entry for each task of a producer.
 _exit_began = math.inf
 _finalizers: dict[int, Any] = {}  # With these, multiprocessing calls flush_at_exit in the process of that id.
 _handler_of: ContextVar[Window | None] = ContextVar("the window whose on_failure runs here", default=None)
@@ -100,7 +100,7 @@ class Producing:
             raise UncertainError("the message may or may not be stored: its batch is too slow for the deadline")
         return result.outcome
 
-    def inherit(self, parent: "Producing") -> None:
+    def inherit(self, parent: Producing) -> None:
         self.window.closed = parent.window.closed
         if parent.window.causes:
             self.window.stop(parent.window.causes[0])
@@ -202,7 +202,7 @@ class Producing:
             self.abandon()
         if self._reporter.task and self._reporter.task.suspended:
             self._reporter = Runner()
-        # There may be no thread, as while Python 3.12 exits.
+        # There may be no thread, as when the process has reached its limit.
         if self.window.queued and not self._start(self._sender, self._send_all):
             await self._send_all(self._sender)
         if not self._start_reporter():

@@ -117,7 +117,7 @@ class Worker:
     async def _renew_and_wait(self, signal: Signal) -> None:
         for lease in self._running.copy():
             if not (lease.over.is_set or lease.renewal.start(self._lease / 3, partial(self._renew, lease))):
-                # Python 3.12 starts no thread while it exits, which is when jobs are left to finish.
+                # There is no thread for it, as when the process has reached its limit.
                 await self._renew(lease)
         await self._io.wait(signal, seconds=self._check_interval())
 

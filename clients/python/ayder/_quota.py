@@ -41,5 +41,5 @@ class Quota:
         try:
             status, body = await server.get("/broker/token", self._headers, self._timeout)
             self.note(status == 429 or any(limit in json.loads(body)["limits"] for limit in ("rate=", "daily=")))
-        except (OSError, ValueError, LookupError, TypeError):  # It has no limits, or a gateway passes on only produces.
+        except OSError, ValueError, LookupError, TypeError:  # It has no limits, or a gateway passes on only produces.
             self.note(False)

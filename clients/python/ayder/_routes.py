@@ -36,7 +36,7 @@ class Destination:
         self._checking.start(ROUTES_EVERY_SECONDS, self._check)
         return self._own if self._reachable else self._relayed
 
-    async def failed(self, routes: "Routes", stop: Signal, deadline: float) -> None:
+    async def failed(self, routes: Routes, stop: Signal, deadline: float) -> None:
         """Reconsiders the way. A relayed call does not wait for URLs that may never answer."""
         self._checking.start(RECHECK_SECONDS, self._check)
         if self._reachable:

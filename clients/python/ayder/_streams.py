@@ -4,7 +4,7 @@ import json
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from ._errors import ClosedError, ServerError
 from ._http import Connection
@@ -14,8 +14,6 @@ HEARTBEAT_SECONDS = 15  # The server sends something this often on an idle strea
 # After offset_gone a stream reconnects, to learn the earliest cursor.
 ENDINGS = {"unauthorized": 401, "forbidden": 403, "unknown_topic": 404, "storage_damaged": 500}
 
-T = TypeVar("T")
-
 
 class Event(NamedTuple):
     name: Any
@@ -23,7 +21,7 @@ class Event(NamedTuple):
     cursor: str | None
 
 
-class Stream(Generic[T]):
+class Stream[T]:
     """Server-sent events without end. After a failure it resumes behind the last whole one.
 
     An event that `convert` turns into None is left out.

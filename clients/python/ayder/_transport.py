@@ -251,7 +251,7 @@ class Attempts:
         """`send` or `disconnect` must follow. After a failure, `send` tries again and has the error."""
         try:
             await self._begin()
-        except (OSError, ClosedError, UnavailableError):
+        except OSError, ClosedError, UnavailableError:
             self.disconnect()
         except BaseException:
             self.disconnect()

@@ -292,7 +292,7 @@ def to_message(message: Message | bytes | str) -> Message:
 def positions_in(stored: Any, count: int, position: type[Position] = Position) -> list[Position]:
     """Reads the response to a batch of so many messages."""
     if "offsets" in stored:
-        return list(map(position, stored["partitions"], stored["offsets"]))
+        return list(map(position, stored["partitions"], stored["offsets"], strict=False))
     return [position(stored["partition"], stored["first_offset"] + i) for i in range(count)]
 
 

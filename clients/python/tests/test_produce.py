@@ -44,17 +44,17 @@ class Asked(NamedTuple):
     def values(self) -> str:
         return "".join(b64decode(json.loads(line)["value_b64"]).decode() for line in self.body.splitlines())
 
-    def answer(self, status: int = 200, **fields: object) -> "Asked":
+    def answer(self, status: int = 200, **fields: object) -> Asked:
         body = STORED | fields if status == 200 else fields
         self.response.put(b"HTTP/1.0 %d \r\n\r\n%s" % (status, json.dumps(body).encode()))
         return self
 
-    def offer(self) -> "Asked":
+    def offer(self) -> Asked:
         head = b"HTTP/1.0 200 \r\nAccept-Post: application/vnd.ayder.batch\r\n\r\n"
         self.response.put(head + json.dumps(STORED).encode())
         return self
 
-    def lose(self) -> "Asked":
+    def lose(self) -> Asked:
         self.response.put(b"")
         return self
 

@@ -229,7 +229,7 @@ class WireTest(unittest.TestCase):
 
     def test_a_lease_is_renewed_when_no_thread_can_be_started(self) -> None:
         def handler(_: ayder.Job) -> None:
-            with patch("threading.Thread.start", side_effect=RuntimeError):  # as at the exit of Python 3.12
+            with patch("threading.Thread.start", side_effect=RuntimeError):
                 for _beat in range(2):  # The first may have had its thread already.
                     renewed.clear()
                     renewed.wait()
