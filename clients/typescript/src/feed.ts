@@ -137,7 +137,7 @@ export class Feed {
   /** Makes one request after another. High limits and streams are for binary pages, so it first sees one arrive. */
   async #run(supply: Supply, first: PageRequest, next: Following): Promise<void> {
     let isBinary = false;
-    for (let request: PageRequest | undefined = first; request; ) {
+    for (let request: PageRequest | undefined = first; request;) {
       const limit = isBinary ? this.pace.messages : Math.min(this.pace.messages, pageMessages);
       const streams = isBinary && Boolean(request.waitMs) && !this.#onlyPolls.isActive;
       const query = { ...request.query, limit, stream_ms: streams ? this.#streamMs : undefined };

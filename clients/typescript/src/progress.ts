@@ -40,7 +40,7 @@ export class PartitionProgress implements TopicPartition, Record<Stage, HistoryO
   }
 
   findUnfinished(offset: bigint): (typeof this.unfinished)[number] | undefined {
-    for (let low = 0, high = this.unfinished.length; low < high; ) {
+    for (let low = 0, high = this.unfinished.length; low < high;) {
       const middle = (low + high) >>> 1;
       const record = this.unfinished[middle];
       if (!record || record.offset === offset) return record;

@@ -503,7 +503,7 @@ export class Transport {
     split: (body: AsyncIterable<Uint8Array>, type: () => string | null) => AsyncIterable<T>,
   ): AsyncGenerator<T, void> {
     const attempts = this.#attemptsOf(call);
-    for (let hasBegun = false; !hasBegun; ) {
+    for (let hasBegun = false; !hasBegun;) {
       const send = this.#sender(call, call.headers);
       const server = await attempts.choose();
       try {

@@ -27,7 +27,7 @@ const programs: Record<string, () => Promise<void>> = {
   },
   async break() {
     const records = client.consume(topic, group, toEnd);
-    for (let seen = 4; seen === 4; ) {
+    for (let seen = 4; seen === 4;) {
       seen = 0;
       for await (const record of records) {
         if (++seen === 4) break;

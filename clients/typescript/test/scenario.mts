@@ -13,7 +13,7 @@ function steps(server: string, topic: string): Record<string, () => Promise<void
   const group = `of-${topic}`;
   const handleAll = async (sessionMs?: number, spinMs = 0, start?: "latest") => {
     for await (const record of client.consume(topic, group, { sessionMs, start, untilEnd: true })) {
-      for (const end = performance.now() + spinMs; performance.now() < end; );
+      for (const end = performance.now() + spinMs; performance.now() < end;);
       console.log("handled", numberOf(record));
     }
   };
@@ -38,7 +38,7 @@ function steps(server: string, topic: string): Record<string, () => Promise<void
       await hasty.work(topic, "workers", handle, { concurrency: 16, signal: stop.signal });
     },
     async atomic() {
-      for (let more = true; more; ) {
+      for (let more = true; more;) {
         more = false;
         for await (const record of client.consume(topic, group, { untilEnd: true })) {
           await client.atomic([op.commit(group, record)]);
