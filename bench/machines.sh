@@ -29,7 +29,7 @@ if [ -z "${BIN:-}" ]; then
 	BIN=$root/bench/out/machines
 	mkdir -p "$BIN"
 	CGO_ENABLED=0 go build -C "$root" -o "$BIN/" ./cmd/ayder ./bench/ayder-bench
-	cc -O2 -static -o "$BIN/floor" "$root/bench/floor/floor.c"
+	cc -std=c23 -O2 -static -o "$BIN/floor" "$root/bench/floor/floor.c"
 fi
 raft_port=${PORT:-7100}
 http_port=$((raft_port + 1)) floor_port=$((raft_port + 2))

@@ -20,7 +20,7 @@ func TestMachines(t *testing.T) {
 	bin, dir := t.TempDir(), t.TempDir()
 	for _, build := range [][]string{
 		{"go", "build", "-o", bin + "/", "./ayder-bench", "../cmd/ayder"},
-		{"cc", "-o", bin + "/floor", "floor/floor.c"},
+		{"cc", "-std=c23", "-o", bin + "/floor", "floor/floor.c"},
 	} {
 		if text, err := exec.Command(build[0], build[1:]...).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v\n%s", build[0], err, text)

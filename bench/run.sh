@@ -36,7 +36,7 @@
 #   NODE_FLAGS  further flags of those builds and of ayder's clusters
 #   WRK       wrk (the one in the PATH; empty: none)
 #   PEERS     those to look for or build (redis nats kafka floor)
-#             Kafka needs Maven and Java 17 or later
+#             Kafka needs Maven and Java 25
 #   KAFKA_WARMUP  after so long Kafka is measured even if its JIT compilers are still busy (200s; at most 60s in
 #             the part libraries); load and shapes warm it up for half as long
 #   IGGY      iggy-server 0.8, which is not built here; without it, Apache Iggy is left out
@@ -95,7 +95,7 @@ get_library_loads() {
 }
 
 get_floor() {
-	cc -O2 -o "$BIN/floor" bench/floor/floor.c || return
+	cc -std=c23 -O2 -o "$BIN/floor" bench/floor/floor.c || return
 	FLOOR=$BIN/floor
 }
 

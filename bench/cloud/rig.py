@@ -55,7 +55,7 @@ class Rig(ExitStack):
         """Starts a C program of this directory. It stands for hardware, so it must not wait for a core."""
         program = self.root / name
         if not program.exists():
-            run("gcc", "-O2", "-o", program, HERE / f"{name}.c", "-lfuse3")
+            run("gcc", "-std=c23", "-O2", "-o", program, HERE / f"{name}.c", "-lfuse3")
         return self.start("chrt", "-f", "10", program, *arguments)
 
     def hosts(self, round_trips_ms: list[float]) -> list[Host]:

@@ -109,7 +109,7 @@ func deliveryLab(t *testing.T, rounds int) *lab {
 func TestRealDelivery(t *testing.T) {
 	l := deliveryLab(t, 2)
 	l.floor, l.floorMiB = l.tools+"/floor", 1
-	build(t, "cc", "-o", l.floor, "../floor/floor.c")
+	build(t, "cc", "-std=c23", "-o", l.floor, "../floor/floor.c")
 	p, _ := findPart(oneNode.part)
 	testkit.Must(t, l.runPart(p))
 	var order []string
