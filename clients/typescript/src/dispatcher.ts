@@ -3,10 +3,17 @@
 // connections, proxy and certificates, and is what the package undici sets with setGlobalDispatcher.
 import type { Abort, Reply } from "./http.js";
 
-/** Version 1 of undici's interface. */
+/** Version 2 of undici's interface. */
 interface Dispatcher {
   dispatch(request: object, handler: DispatchedReply): unknown;
 }
+
+interface Controller {
+  abort(reason: unknown): void;
+}
+
+/** The names are in lower case. A repeated header has a list. */
+type Fields = Record<string, string | string[]>;
 
 interface DirectRequest {
   origin: string;
@@ -16,7 +23,7 @@ interface DirectRequest {
   body?: string | Uint8Array;
 }
 
-const dispatcherKey = Symbol.for("undici.globalDispatcher.1");
+const dispatcherKey = Symbol.for("undici.globalDispatcher.2");
 let checked: { fetch: unknown; isNodes: boolean } | undefined;
 
 /** Returns nothing outside Node, and if a program has replaced fetch, as mocks and tracers do. */
@@ -36,15 +43,14 @@ export function dispatch(dispatcher: Dispatcher, request: DirectRequest, abort: 
     // Fetch sends these too. Some firewalls refuse a request without a user agent, and a cache could repeat a page.
     const headers = { "User-Agent": "node", "Cache-Control": "no-cache", ...request.headers };
     abort.connecting = true;
-    dispatcher.dispatch({ ...request, headers, maxRedirections: 0 }, new DispatchedReply(abort, resolve, reject));
+    dispatcher.dispatch({ ...request, headers }, new DispatchedReply(abort, resolve, reject));
   });
 }
 
 /** The dispatcher calls the methods whose names begin with "on". */
 class DispatchedReply implements Reply {
   status = 0;
-  /** Names and values alternate. They are Buffers, whose toString() decodes them. */
-  #headers: string[] = [];
+  #headers: Fields = {};
   readonly #pieces: Uint8Array[] = [];
   #isComplete = false;
   #error?: Error;
@@ -56,41 +62,37 @@ class DispatchedReply implements Reply {
     readonly reject: (error: Error) => void,
   ) {}
 
-  onConnect(abort: (reason: unknown) => void): void {
+  onRequestStart(controller: Controller): void {
     this.request.connecting = false;
-    this.request.onAbort(abort);
+    this.request.onAbort((reason) => controller.abort(reason));
   }
 
-  onHeaders(status: number, headers: object[] | null): boolean {
-    if (status < 200) return true;
+  onResponseStart(_: Controller, status: number, headers: Fields): void {
+    if (status < 200) return;
     this.status = status;
-    this.#headers = (headers ?? []).map((field, i) =>
-      i % 2 === 0 ? field.toString().toLowerCase() : field.toString(),
-    );
+    this.#headers = headers;
     this.resolve(this);
-    return true;
   }
 
-  onData(piece: Uint8Array): boolean {
+  onResponseData(_: Controller, piece: Uint8Array): void {
     this.#pieces.push(piece);
     this.#wake?.();
-    return true;
   }
 
-  onComplete(): void {
+  onResponseEnd(): void {
     this.#isComplete = true;
     this.#wake?.();
   }
 
-  onError(cause: unknown): void {
+  onResponseError(_: unknown, cause: unknown): void {
     this.#error = new TypeError("fetch failed", { cause });
     this.reject(this.#error);
     this.#wake?.();
   }
 
   header(name: string): string | null {
-    const at = this.#headers.findIndex((field, i) => i % 2 === 0 && field === name);
-    return at < 0 ? null : (this.#headers[at + 1] ?? null);
+    const value = this.#headers[name];
+    return (Array.isArray(value) ? value[0] : value) ?? null;
   }
 
   read(): ReturnType<Reply["read"]> {

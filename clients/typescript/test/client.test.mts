@@ -965,7 +965,7 @@ test("a member uses a fetch that the program has put in place of Node's", async 
 
 test("a member's requests beneath fetch keep caches from answering", async (t) => {
   await fill("fresh", "a");
-  const dispatcher: { dispatch(to: object): void } = Reflect.get(globalThis, Symbol.for("undici.globalDispatcher.1"));
+  const dispatcher: { dispatch(to: object): void } = Reflect.get(globalThis, Symbol.for("undici.globalDispatcher.2"));
   const dispatch = t.mock.method(dispatcher, "dispatch");
   assert.equal(await rest("fresh"), "a");
   const poll = dispatch.mock.calls.map((call) => JSON.stringify(call.arguments[0])).find((r) => /fresh.poll/.test(r));

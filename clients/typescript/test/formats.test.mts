@@ -165,7 +165,7 @@ test("text with a header or a delay, and a tombstone's key, count as text", asyn
   }
 });
 
-test("only a slow link carries compressed batches and pages", { skip: !process.getBuiltinModule }, async (t) => {
+test("only a slow link carries compressed batches and pages", async (t) => {
   let [now, stepMs] = [performance.now(), 0];
   t.mock.method(performance, "now", () => (now += stepMs));
   const { own, sent } = recording();
@@ -184,7 +184,7 @@ test("only a slow link carries compressed batches and pages", { skip: !process.g
   // Small pages make enough transfers. Fetch expands a poll's page itself, and the dispatcher does not.
   stepMs = 10;
   const gunzip = t.mock.method(zlib, "gunzip");
-  const dispatcher = Reflect.get(globalThis, Symbol.for("undici.globalDispatcher.1"));
+  const dispatcher = Reflect.get(globalThis, Symbol.for("undici.globalDispatcher.2"));
   const dispatch = dispatcher.dispatch.bind(dispatcher);
   let asked = 0;
   t.mock.method(dispatcher, "dispatch", (request: { path: string; headers: object }, handler: object) => {

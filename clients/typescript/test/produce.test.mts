@@ -327,7 +327,7 @@ test("a deadline ends only the wait of a producer's call", async () => {
 });
 
 test("a produce uses the program's dispatcher, and its fetch even if that prints as Node's", async (t) => {
-  const dispatcher: { dispatch(to: object): void } = Reflect.get(globalThis, Symbol.for("undici.globalDispatcher.1"));
+  const dispatcher: { dispatch(to: object): void } = Reflect.get(globalThis, Symbol.for("undici.globalDispatcher.2"));
   const dispatch = t.mock.method(dispatcher, "dispatch");
   await client.produce("proxied", "a");
   assert.ok(dispatch.mock.calls.some((call) => JSON.stringify(call.arguments[0]).includes("proxied/produce")));
