@@ -2,7 +2,7 @@
 # Usage, in an empty directory: generate_python.sh DOCUMENT URL TOKEN
 set -eu
 python3 -m venv venv
-venv/bin/pip -q install --no-compile openapi-python-client==0.26.1
+venv/bin/pip -q install --no-compile openapi-python-client==0.29.1
 echo 'post_hooks: []' >config.yaml
 venv/bin/openapi-python-client generate --path "$1" --meta none --config config.yaml
 venv/bin/python - "$2" "$3" <<'PYTHON'

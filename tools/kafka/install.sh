@@ -24,20 +24,20 @@ jars() {
 		-Dartifact="$2" -Drelease="$3" -Dgroup="${4:-org.apache.kafka}"
 }
 
-compile() { javac -proc:none -nowarn -cp "$1/*" -d "$1" "drivers/$2.java"; }
+compile() { javac --release 25 -proc:none -nowarn -cp "$1/*" -d "$1" "drivers/$2.java"; }
 
 java4() { jars "$1" kafka-tools 4.4.0 && compile "$1" Driver; }
 
-java3() { jars "$1" kafka-clients 3.9.1 && compile "$1" Driver; }
+java3() { jars "$1" kafka-clients 3.9.2 && compile "$1" Driver; }
 
 streams() { jars "$1" kafka-streams 4.4.0 && compile "$1" WordCount && compile "$1" Committer; }
 
 members() { jars "$1" kafka-streams 4.4.0 && compile "$1" Members; }
 
-connect() { jars "$1" connect-runtime 4.3.1 && jars "$1" connect-mirror 4.3.1 && jars "$1" connect-file 4.3.1; }
+connect() { jars "$1" connect-runtime 4.4.0 && jars "$1" connect-mirror 4.4.0 && jars "$1" connect-file 4.4.0; }
 
 # Connect wants each plugin in a directory of its own, and has a logger already.
-debezium() { jars "$1/postgres" debezium-connector-postgres 3.7.1.Final io.debezium && rm "$1"/postgres/slf4j-*; }
+debezium() { jars "$1/postgres" debezium-connector-postgres 3.8.0.Final io.debezium && rm "$1"/postgres/slf4j-*; }
 
 broker() {
 	mvn -q -B -f ../../bench/peers/kafka/pom.xml dependency:copy-dependencies -DoutputDirectory="$1"

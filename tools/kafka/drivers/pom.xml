@@ -6,15 +6,16 @@
   <version>1</version>
   <packaging>pom</packaging>
   <dependencies>
+    <!-- The logger stands first, so that its slf4j-api is taken. -->
+    <dependency>
+      <groupId>org.slf4j</groupId>
+      <artifactId>slf4j-simple</artifactId>
+      <version>2.0.20</version>
+    </dependency>
     <dependency>
       <groupId>${group}</groupId>
       <artifactId>${artifact}</artifactId>
       <version>${release}</version>
-    </dependency>
-    <dependency>
-      <groupId>org.slf4j</groupId>
-      <artifactId>slf4j-simple</artifactId>
-      <version>1.7.36</version>
     </dependency>
   </dependencies>
 </project>
