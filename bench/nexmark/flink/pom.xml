@@ -6,7 +6,8 @@
   <version>1</version>
   <packaging>pom</packaging>
   <properties>
-    <flink.version>2.4.0</flink.version>
+    <!-- The newest for which there is a Kafka connector. -->
+    <flink.version>2.2.1</flink.version>
   </properties>
   <dependencies>
     <!-- Flink brings no logger, and would retry without a word. It is first, so that its slf4j-api wins. -->
