@@ -47,7 +47,8 @@ func startFlink(dir, kafka, heap string) (*flink, error) {
 	source, classPath := filepath.Join(root, "bench/nexmark/flink"), dir+":"+dir+"/jars/*"
 	for _, argv := range [][]string{
 		{"mvn", "-q", "-B", "-f", source, "dependency:copy-dependencies", "-DoutputDirectory=" + dir + "/jars"},
-		{"javac", "--release", "25", "-proc:none", "-cp", classPath, "-d", dir, source + "/Runner.java"},
+		// Flink reads the class files of functions, and refuses those of Java 25.
+		{"javac", "--release", "21", "-proc:none", "-cp", classPath, "-d", dir, source + "/Runner.java"},
 	} {
 		if text, err := exec.Command(argv[0], argv[1:]...).CombinedOutput(); err != nil {
 			return nil, fmt.Errorf("%s: %w\n%s", argv[0], err, text)
