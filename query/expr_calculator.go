@@ -30,6 +30,7 @@ type calculator struct {
 	values   []Value
 	slot     func(leaf *Expr) int
 	unusable func(operand *Expr)
+	rules    *rules
 
 	texts    []byte // computed for this row; growing it leaves earlier ones where they are
 	textsMax int

@@ -23,6 +23,7 @@ type Join struct {
 	driverFirst  bool // the driver is read up to its limit first, so that the other side need not be remembered
 
 	program *Program // if it is a statement's
+	rules   *rules
 }
 
 // JoinResult is the result of a run.

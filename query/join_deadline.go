@@ -87,16 +87,17 @@ func (j *joiner) reschedule() {
 
 // Upgrade implements Windowed.
 func (o *joinOperator) Upgrade() bool {
-	if o.deadlines || !o.hasDeadlines() {
+	if o.deadlines {
 		return false
 	}
 	o.deadlines = true
+	o.rules.upgrade()
 	o.reschedule()
 	return true
 }
 
 // Upgrade implements Windowed.
 func (o *selectJoinOperator) Upgrade() bool {
-	sessions := o.rest.groups != nil && o.rest.Upgrade()
-	return o.joinOperator.Upgrade() || sessions
+	o.rest.Upgrade()
+	return o.joinOperator.Upgrade()
 }

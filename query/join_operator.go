@@ -25,7 +25,7 @@ type joinOperator struct {
 var errPushedBytes = fmt.Errorf("it matches so many messages that its rows exceed %d bytes", pushedBytesMax)
 
 // Operator makes the join run continuously.
-func (j *Join) Operator() (Operator, error) { return newJoinOperator(j), nil }
+func (j *Join) Operator() (Operator, error) { return newJoinOperator(j.withRules(new(rules))), nil }
 
 func newJoinOperator(j *Join) *joinOperator {
 	o := &joinOperator{joiner: newJoiner(j, pushedBytesMax), render: newRowRenderer(j)}
@@ -74,6 +74,7 @@ func (o *joinOperator) Adopt(old Operator) {
 	o.horizon = from.horizon
 	o.buf = from.buf
 	o.roundedKeys, o.deadlines = from.roundedKeys, from.deadlines
+	*o.rules = *from.rules
 	o.reschedule()
 	o.worked = true
 }

@@ -10,6 +10,7 @@ type joinSide struct {
 	ts      int     // place of the event time, -1: the log's time
 	project []named // empty: whole messages
 	limit   int     // messages
+	rules   *rules
 
 	program *Program // if it is a statement's; then keys and ts only say whether there are any
 	number  int      // of its table there

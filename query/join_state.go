@@ -203,7 +203,9 @@ func (o *joinOperator) appendHead(b []byte) []byte {
 func (o *joinOperator) Load(piece []byte) (last bool, err error) {
 	r := codec.NewReader(piece)
 	if o.unloaded == 0 {
-		o.deadlines = readSavedStart(&r, o.meaning())
+		if readSavedStart(&r, o.meaning()) {
+			o.Upgrade()
+		}
 		o.readSides(&r, true)
 		o.horizon = r.Varint()
 		o.roundedKeys = r.Bool()

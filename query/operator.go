@@ -94,8 +94,8 @@ type Windowed interface {
 	// LatenessMs is allowed_lateness_ms.
 	LatenessMs() int64
 
-	// Upgrade switches to today's rules, and reports whether they differ from those of 0.8.0 for this operator. A new
-	// operator has the old ones, because the steps of that release must be replayed as they ran. A save keeps the
+	// Upgrade switches to today's rules for values, sessions and deadlines, and reports whether it had those of 0.8.0.
+	// A new operator has these, because the steps of that release must be replayed as they ran. A save keeps the
 	// switch.
 	Upgrade() bool
 	// TimeName is the name of a source's event time in RowTimes. False: it is an expression.

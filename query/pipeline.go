@@ -41,6 +41,9 @@ func (q *Query) Operator() (Operator, error) {
 	if len(q.measures) > 0 && q.window.none() {
 		return nil, badQuery("window", "is required: a continuous query emits one result per window")
 	}
+	if len(q.measures) > 0 {
+		q = q.withRules(new(rules))
+	}
 	o := &queryOperator{evaluator: newEvaluator(q)}
 	o.counted = newFieldCounts(q.fields, q.filter, q.measures)
 	if len(q.measures) > 0 {
@@ -106,6 +109,7 @@ func (o *queryOperator) Adopt(old Operator) {
 		o.newest = from.newest
 		o.groups = from.groups
 		o.groups.q = o.q
+		*o.q.rules = *from.q.rules
 	}
 }
 
@@ -332,9 +336,8 @@ func (o *queryOperator) rowOf(g *group) Row {
 
 // Upgrade implements Windowed.
 func (o *queryOperator) Upgrade() bool {
-	if o.groups.sessions.guarded || !o.q.window.sessions() {
-		return false
+	if o.groups != nil {
+		o.groups.sessions.guarded = o.q.window.sessions()
 	}
-	o.groups.sessions.guarded = true
-	return true
+	return o.q.rules.upgrade()
 }

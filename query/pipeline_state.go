@@ -192,7 +192,7 @@ func (o *queryOperator) Save() func([]byte, int) ([]byte, bool) {
 // appendHead encodes what a saved state has before its cells.
 func (o *queryOperator) appendHead(b []byte) []byte {
 	guarded := o.groups != nil && o.groups.sessions.guarded
-	b = o.appendProgress(appendSavedStart(b, o.q.meaning(), guarded))
+	b = o.appendProgress(appendSavedStart(b, o.q.meaning(), o.groups != nil && !o.q.rules.former()))
 	if a := o.groups; a != nil {
 		b = binary.AppendVarint(b, a.horizon)
 		b = binary.AppendUvarint(b, a.arrivals)
@@ -238,7 +238,10 @@ func (o *queryOperator) isLoading() bool {
 }
 
 func (o *queryOperator) readHead(r *codec.Reader) {
-	guarded := readSavedStart(r, o.q.meaning())
+	if readSavedStart(r, o.q.meaning()) {
+		r.Require(o.groups != nil)
+		o.Upgrade()
+	}
 	o.readProgress(r)
 	if a := o.groups; a != nil {
 		a.horizon = r.Varint()
@@ -246,8 +249,7 @@ func (o *queryOperator) readHead(r *codec.Reader) {
 		o.unloaded = r.Uvarint()
 		r.Require(a.horizon <= timeMsMax)
 	}
-	r.Require(!guarded || (o.groups != nil && o.Upgrade()))
-	if guarded && !r.Failed() {
+	if o.groups != nil && o.groups.sessions.guarded && !r.Failed() {
 		o.unloadedSessions = r.Uvarint()
 	}
 	o.loading = none

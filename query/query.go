@@ -25,6 +25,7 @@ type Query struct {
 	project  []named // empty: whole messages
 	emitRows int
 	limit    int // messages
+	rules    *rules
 
 	program *Program // if it is a statement's; then it has only a window, groups and measures
 }

@@ -20,6 +20,7 @@ type Program struct {
 	arguments [][]int // the slots of each aggregate's
 	query     *Query
 	join      *Join // nil: there is one table in From
+	rules     *rules
 
 	timeLayout *tableLayout // for WindowTime alone, if that reads only the first table
 }
@@ -184,6 +185,7 @@ func (p *Program) Clock(source int) Clock {
 	}
 	r := newTableReader(layout, make([]Value, layout.size()), nil)
 	calc := newCalculator(r.values, layout.slot, func(*Expr) {})
+	calc.rules = p.rules
 	value := calc.value(time)
 	return func(m *Message) (int64, bool) {
 		if r.read(r.decoder, m) != nil {

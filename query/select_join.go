@@ -29,6 +29,7 @@ func newSelectSideReader(s *joinSide, counts *selectCounts) *sideReader {
 	side := &selectSide{JoinedSide: &s.program.Join.Sides[s.number], counts: counts}
 	side.reader = newTableReader(l, make([]Value, l.size()), counts.tables[s.number])
 	side.calc = newCalculator(side.reader.values, l.slot, counts.noteUnusable)
+	side.calc.rules = s.rules
 	side.filter = side.calc.testIfAny(side.Filter)
 	if side.Time != nil {
 		side.time = side.calc.value(side.Time)

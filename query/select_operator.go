@@ -11,6 +11,9 @@ func (p *Program) Operator(tables []*LookupTable) (Operator, error) {
 	if err := p.checkContinuous(); err != nil {
 		return nil, err
 	}
+	if p.Grouped || p.join != nil {
+		p = p.withRules(new(rules))
+	}
 	counts := newSelectCounts(p, tables)
 	o := &queryOperator{evaluator: newSelectEvaluator(p, tables, counts)}
 	if p.Grouped {

@@ -236,6 +236,7 @@ type groupRow struct {
 func newGroupRow(p *Program, counts *selectCounts) *groupRow {
 	r := &groupRow{Program: p, counts: counts, values: make([]Value, len(p.Groups)+len(p.Aggregates)+2)}
 	r.calc = newCalculator(r.values, r.slot, counts.noteUnusable)
+	r.calc.rules = p.rules
 	r.having = r.calc.testIfAny(p.Having)
 	r.projection = newProjection(p, r.calc)
 	return r

@@ -41,6 +41,7 @@ type lookupStep struct {
 func newSelectRow(p *Program, tables []*LookupTable, counts *selectCounts) *selectRow {
 	r := &selectRow{Program: p, counts: counts, tables: tables, values: make([]Value, p.size())}
 	r.calc = newCalculator(r.values, p.slot, counts.noteUnusable)
+	r.calc.rules = p.rules
 	if p.Join == nil {
 		r.reader = newTableReader(p.layouts[0], r.values[:p.bases[1]], counts.tables[0])
 	} else {
