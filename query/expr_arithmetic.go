@@ -63,7 +63,8 @@ func alwaysTime(e *Expr) bool {
 	switch e.Op {
 	case "cast":
 		return isTimeType(string(e.Args[1].Value.text))
-	case "date", "date_add", "date_trunc", "datetrunc", "time_bucket", "to_timestamp", "strptime", "try_strptime":
+	case "date", "date_add", "date_trunc", "datetrunc", "time_bucket", "to_timestamp", "strptime", "try_strptime",
+		"make_date", "make_timestamp", "make_timestamp_ns":
 		return true
 	}
 	return e.Op == OpWindowStart || e.Op == OpWindowEnd || (e.Op == OpMeta && e.Name == MetaTime) ||

@@ -131,6 +131,12 @@ func init() {
 		"to_timestamp": {takes: "n", eval: evalToTimestamp},
 		"strftime":     {takes: "ts", prepare: prepareStrftime},
 		"strptime":     {takes: "ss", prepare: prepareStrptime},
+
+		"epoch_us":          {takes: "w", eval: epochIn(1e6)},
+		"epoch_ns":          {takes: "w", eval: epochIn(1e9)},
+		"make_timestamp":    {takes: "i", eval: timeOfEpochIn(1e6)},
+		"make_timestamp_ns": {takes: "i", eval: timeOfEpochIn(1e9)},
+		"make_date":         {takes: "i|ii", prepare: prepareMakeDate},
 	}
 	for name, part := range dateParts {
 		functions[name] = &function{takes: "t", eval: func(_ *calculator, args []Value) Value {

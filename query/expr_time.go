@@ -113,12 +113,17 @@ func prepareDateDiff(e *Expr) (evalFunc, error) {
 	}, err
 }
 
+// timeOrInterval takes a number for a time. It may return unfit.
+func timeOrInterval(v *Value) Value {
+	if v.isNumber() {
+		return castToTime(nil, v)
+	}
+	return bounded(*v)
+}
+
 // evalEpoch is a time or an interval in seconds.
 func evalEpoch(_ *calculator, args []Value) Value {
-	v := bounded(args[0])
-	if args[0].isNumber() {
-		v = castToTime(nil, &args[0])
-	}
+	v := timeOrInterval(&args[0])
 	if v.kind == Missing {
 		return unfit
 	}
@@ -134,6 +139,52 @@ func evalEpochMs(_ *calculator, args []Value) Value {
 		return IntValue(floorDiv(v.micros(), 1e3))
 	}
 	return unfit
+}
+
+// epochIn gives a time or an interval in a unit of which a second has so many, rounded down.
+func epochIn(perSecond int64) evalFunc {
+	return func(c *calculator, args []Value) Value {
+		v := timeOrInterval(&args[0])
+		if v.kind == Missing {
+			return unfit
+		}
+		seconds, scale, rest := IntValue(v.Int()), IntValue(perSecond), IntValue(int64(v.nanos)/(1e9/perSecond))
+		whole := c.calculate('*', &seconds, &scale)
+		return c.calculate('+', &whole, &rest)
+	}
+}
+
+// timeOfEpochIn is the reverse of epochIn.
+func timeOfEpochIn(perSecond int64) evalFunc {
+	return func(_ *calculator, args []Value) Value {
+		n := args[0].Int()
+		return bounded(TimeAt(n/perSecond, n%perSecond*(1e9/perSecond)))
+	}
+}
+
+// prepareMakeDate takes the days since 1970, or a year, a month and a day.
+func prepareMakeDate(e *Expr) (evalFunc, error) {
+	if len(e.Args) == 2 {
+		return nil, exprError(e, "make_date takes the days since 1970, or a year, a month and a day")
+	}
+	return func(c *calculator, args []Value) Value {
+		const daysMax = timeMsMax / 1000 / secondsPerDay
+		n := args[0].Int()
+		if n < -daysMax || n > daysMax {
+			return unfit
+		}
+		date := time.Unix(n*secondsPerDay, 0).UTC()
+		if len(args) == 3 {
+			month, day := time.Month(args[1].Int()), int(args[2].Int())
+			if date = time.Date(int(n), month, day, 0, 0, 0, 0, time.UTC); date.Month() != month || date.Day() != day {
+				return unfit
+			}
+		}
+		if date.Year() < 0 || date.Year() > 9999 { // its text would not be a time
+			return unfit
+		}
+		return c.text(date.AppendFormat(c.texts, time.DateOnly))
+	}, nil
 }
 
 func evalToTimestamp(_ *calculator, args []Value) Value { return fromMicros(Time, args[0].Float()*1e6) }

@@ -151,6 +151,10 @@ var otherFunctions = func() map[string]string {
 		{"random uuid gen_random_uuid", "the same messages must give the same rows"},
 		{"json_extract json_extract_string json_value", "write a nested field as a.b, and an element as a[1]"},
 		{"string_split str_split split", "write split_part(text, separator, n)"},
+		{"to_char date_format format_timestamp", "write strftime(time, '%Y-%m-%d')"},
+		{"to_date str_to_date parse_timestamp", "write strptime(text, '%d/%m/%Y')"},
+		{"from_unixtime timestamp_seconds", "write to_timestamp(seconds)"},
+		{"unix_timestamp to_unixtime", "write epoch(time)"},
 		{"any some", "write IN (...)"},
 		{"row struct_pack list_value", "name each value by itself"},
 	} {
