@@ -300,7 +300,7 @@ func (a *aggregation) accumulate(c int32, values []Value) {
 			}
 		case measureMin, measureMax:
 			v, e := &values[m.place], col.extremes.at(c)
-			if v.kind > Null && e.improves(col.op, v) {
+			if v.kind > Null && e.improves(m, v) {
 				s.setExtreme(e, extreme{a.keep(*v, e.best.text, i), a.arrivals})
 			}
 		default:
@@ -372,7 +372,7 @@ func (a *aggregation) sessionAfter(id int32, ts int64) int32 {
 func (a *aggregation) mergeCells(g *group, into, from int32) {
 	for i := range a.q.measures {
 		if col := a.cells.columns[i].collector; col != nil {
-			col.merge(into, from)
+			col.merge(into, from, &a.q.measures[i])
 			continue
 		}
 		sum := a.merged([]int32{into, from}, i)
@@ -387,7 +387,7 @@ func (a *aggregation) merged(cells []int32, measure int) (sum accumulator) {
 	var more accumulator
 	for _, c := range cells[1:] {
 		a.cells.load(c, measure, &more)
-		sum.merge(a.q.measures[measure].op, &more)
+		sum.merge(&a.q.measures[measure], &more)
 	}
 	return sum
 }

@@ -46,8 +46,8 @@ var answers = []struct{ name, request, messages, want string }{ // lists are sep
 	{"long numbers in groups", countByN, longIDs, `890123},"count":1;890124},"count":1`},
 	{
 		"nothing to sum", `"aggregate":{"measures":[{"op":"sum","field":"amuont"},{"op":"sum","field":"amount"}]}`,
-		`{"amount":"7"};{"amount":null};{"amount":1,`,
-		`"sum_amuont":null,"sum_amount":null;"fields":{"amuont":0,"amount":2},"unusable":{"amount":1}`,
+		`{"amount":"7"};{"amount":null};{"amount":2};{"amount":1,`,
+		`"sum_amuont":null,"sum_amount":2;"fields":{"amuont":0,"amount":3},"unusable":{"amount":1}`,
 	},
 	{
 		"dots in names", `"transform":{"left_fields":["a.b.c"]}`,
@@ -88,7 +88,7 @@ func TestAnswers(t *testing.T) {
 
 func TestABadDeclaredTimeIsNotCalledMissing(t *testing.T) {
 	r := run1(t, `{"source":{"topic":"t","decode":{"time_fields":["n"]}},"window":{"size_ms":10,"ts_field":"n"},`+
-		countByN+`}`, stream(`{"n":"soon"}`))
+		countByN+`}`, stream(`{"n":"soon"}`, `{"n":1}`))
 	if r.FirstSkipped.Reason != errNotATime.Error() {
 		t.Error(r.FirstSkipped)
 	}

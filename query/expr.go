@@ -16,6 +16,10 @@ type Expr struct {
 	Name  string // of OpField, a path as ParsePath reads it; of OpMeta, one of the Meta constants
 	Index int    // of OpGroup and OpAggregate
 
+	// These are not part of Canonical, which is older.
+	Subscripts uint32 // of OpField: a bit for each name in its path that was a number in brackets
+	Tries      bool   // of a cast: it is TRY_CAST, whose failures fail no query
+
 	Text string // as the statement has it, for errors and stats
 	At   int    // where it begins there, in bytes
 }

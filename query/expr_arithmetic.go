@@ -19,9 +19,11 @@ func arithmetic(op byte) *function {
 	compile := func(c *calculator, e *Expr) func() *Value {
 		a, b := c.argument(e.Args[0], takes[0]), c.argument(e.Args[1], takes[1])
 		numberIsLength := e.Args[0].Value.isText() || e.Args[1].Op == OpConstant
+		u := c.uses.useOf(e, 0)
 		var result Value
 		return func() *Value {
 			v, w := a.get(), b.get()
+			u.values++
 			if c.calculateSmall(&result, op, v, w) {
 				return &result
 			}
@@ -29,16 +31,21 @@ func arithmetic(op byte) *function {
 			case v.isNumber() && w.isNumber():
 				result = c.calculateLarge(op, v, w)
 			case v.kind <= Null || w.kind <= Null:
+				u.values--
 				return &nullResult
 			default:
 				x, y := *v, *w
 				switch {
 				case !convertArgument(&x, takes[0]):
-					return c.refuse(e.Args[0])
+					return c.reject(u, e.Args[0], v, wantedBeside(w))
 				case !convertArgument(&y, takes[1]):
-					return c.refuse(e.Args[1])
+					return c.reject(u, e.Args[1], w, wantedBeside(v))
 				case x.kind == Time && y.isNumber() && (v.isText() || numberIsLength):
-					return c.refuse(culprit(e)) // meant as so many days or seconds, not as a time in 1970
+					u.refuseFor(culprit(e), w, "has no unit: a time is moved by an interval, such as INTERVAL '1 day'")
+					return c.refuse(culprit(e))
+				case takes == "ww" && x.isNumber() && !c.takesTime(u, e.Args[0], v, y.kind == Time && y.isDated()),
+					takes == "ww" && y.isNumber() && !c.takesTime(u, e.Args[1], w, x.kind == Time && x.isDated()):
+					return &nullResult
 				}
 				result = calculateTimes(op, x, y)
 			}
@@ -49,6 +56,14 @@ func arithmetic(op byte) *function {
 		}
 	}
 	return &function{takes: takes, compile: compile, prepare: checkTimeShift}
+}
+
+// wantedBeside is the type that an operand of arithmetic most likely should have, given the other.
+func wantedBeside(other *Value) byte {
+	if class := classOf(other); class == timeClass || class == intervalClass {
+		return 't'
+	}
+	return 'n'
 }
 
 // checkTimeShift refuses a time plus or minus a number, which has no unit.

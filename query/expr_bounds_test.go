@@ -79,7 +79,7 @@ func FuzzExpr(f *testing.F) {
 			t.Fatalf("%s gives %s, but folded %s", e.Canonical(), shown, folded.AppendJSON(nil))
 		}
 		if v.kind != Time && v.kind != Duration { // the leaves have some that no decoder gives
-			if stored := afterStoring(&v); compareSorted(&stored, &v) != 0 {
+			if stored := afterStoring(&v); new(SortKey).compare(&stored, &v) != 0 {
 				t.Fatalf("%s gives %s, but stored %s", e.Canonical(), shown, stored.AppendJSON(nil))
 			}
 		}

@@ -31,6 +31,7 @@ type calculator struct {
 	slot     func(leaf *Expr) int
 	unusable func(operand *Expr)
 	rules    *rules
+	uses     *selectUses // may be nil
 
 	texts    []byte // computed for this row; growing it leaves earlier ones where they are
 	textsMax int
@@ -122,6 +123,22 @@ func (c *calculator) refuse(e *Expr) *Value {
 	return &nullResult
 }
 
+// reject is refuse for v, a value of e that is not of the type that an operation wants.
+func (c *calculator) reject(u *use, e *Expr, v *Value, want byte) *Value {
+	u.refuse(e, v, want)
+	return c.refuse(e)
+}
+
+// takesTime reports whether v, a value of e, may be read as a time, and else rejects it.
+func (c *calculator) takesTime(u *use, e *Expr, v *Value, dated bool) bool {
+	if c.rules.misreads(v, dated) {
+		c.reject(u, e, v, 't')
+		return false
+	}
+	u.doubt(e, v)
+	return true
+}
+
 // spend counts work, and reports whether the row may still do it.
 func (c *calculator) spend(bytes int) bool {
 	c.looked += bytes
@@ -147,16 +164,38 @@ func (c *calculator) text(texts []byte) Value {
 // Fold is the value of a checked expression whose leaves are all constants. It owns its memory. An expression that is
 // unusable is not folded, so that it is counted when it runs; nor is one that takes much memory or time.
 func Fold(e *Expr) (Value, bool) {
-	ok := true
-	c := calculator{unusable: func(*Expr) { ok = false }, textsMax: foldedBytesMax}
+	v, ok, err := fold(e, nil)
+	return v, ok && err == nil
+}
+
+// FoldOutdated is for an expression that Fold refuses. If 0.8.0 had a value for it, it returns that, and an *ExprError
+// which says why there is none today.
+func FoldOutdated(e *Expr) (Value, error) {
+	v, ok, _ := fold(e, new(rules))
+	if !ok {
+		return Value{}, nil
+	}
+	_, _, err := fold(e, nil)
+	return v, err
+}
+
+// fold returns an error for a value that does not fit its use.
+func fold(e *Expr, r *rules) (v Value, ok bool, err error) {
+	ok = true
+	c := calculator{unusable: func(*Expr) { ok = false }, textsMax: foldedBytesMax, rules: r, uses: new(selectUses)}
 	e.Walk(func(e *Expr) {
 		ok = ok && (!e.IsLeaf() || e.Op == OpConstant)
 		c.textsMax += len(e.Value.text)
 	})
 	if !ok {
-		return Value{}, false
+		return Value{}, false, nil
 	}
 	c.workMax = c.textsMax * (exprWorkMax / exprTextBytesMax)
-	v := *c.value(e)()
-	return v.clone(), ok
+	v = c.value(e)().clone()
+	for _, u := range c.uses.useList {
+		if u.check() != nil {
+			err = exprError(u.blamed, "%s", u.reason)
+		}
+	}
+	return v, ok, err
 }

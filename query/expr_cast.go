@@ -29,6 +29,7 @@ var castTypes = func() map[string]castFunc {
 		"decimal,numeric":                nil,
 		"varchar,text,string,char":       castToText,
 		"date":                           castToDate,
+		"time":                           castToClock,
 		"interval":                       castToInterval,
 		"timestamp,timestamptz,datetime": castToTime,
 		"timestamp with time zone":       castToTime,
@@ -64,6 +65,9 @@ func checkLiteral(e *Expr, cast castFunc) error {
 	}
 	if isTimeType(name) {
 		return notATimeError(arg)
+	}
+	if name == "time" {
+		return exprError(arg, "%s is not a time of day, such as '08:00:00'", shownConstant(arg))
 	}
 	return nil
 }
@@ -194,6 +198,18 @@ func castToDate(c *calculator, v *Value) Value {
 		return StringValue(c.keep(t.utc().AppendFormat(c.texts, time.DateOnly)))
 	}
 	return unfit
+}
+
+// castToClock gives text such as 08:00:00, as Avro's times of day are.
+func castToClock(c *calculator, v *Value) Value {
+	t, ok := v.toTime()
+	if nanos, isClock := parseClock(v.text); isClock && v.kind == String {
+		t, ok = TimeAt(0, nanos), true
+	}
+	if !ok {
+		return unfit
+	}
+	return StringValue(c.keep(t.utc().AppendFormat(c.texts, "15:04:05.999999999")))
 }
 
 func castToInterval(_ *calculator, v *Value) Value {

@@ -6,24 +6,18 @@ import (
 	"slices"
 )
 
-// compareSorted is the total order of ORDER BY, min and max. It agrees with `<` on values of one type, except that it
-// has to place times in text among other text: see orderTexts.
-func compareSorted(v, w *Value) int {
-	if v.kind == Int && w.kind == Int {
-		return cmp.Compare(int64(v.bits), int64(w.bits))
-	}
-	return v.Order(*w)
-}
-
 // comparand is an operand of a comparison.
 type comparand struct {
 	operand
 	constant bool
 	quoted   Value // what else a text constant can be: see readQuoted
+	isMarker bool  // it is a text constant such as 'n/a', which no number or time is a spelling of
+	expr     *Expr
 }
 
 func (c *calculator) comparand(e *Expr) *comparand {
-	return &comparand{c.operand(e), e.Op == OpConstant, readQuoted(e.Value)}
+	isMarker := e.Value.kind == String && !hasDigit(e.Value.text)
+	return &comparand{c.operand(e), e.Op == OpConstant, readQuoted(e.Value), isMarker, e}
 }
 
 func (c *calculator) comparands(list []*Expr) []*comparand {
@@ -50,32 +44,61 @@ func (o *comparand) asTime(v *Value) (Value, bool) {
 	return parseTime(v.text)
 }
 
-// compare orders the values of two operands, which are not NULL; ok is false if their types do not fit.
-func (c *calculator) compare(a *comparand, v *Value, b *comparand, w *Value) (order int, ok bool) {
+// compare orders the values of two operands, which are not NULL; ok is false if their types do not fit. Unless ordered,
+// it is only asked whether they are equal.
+func (c *calculator) compare(a *comparand, v *Value, b *comparand, w *Value, ordered bool) (order int, ok bool) {
+	if !ordered && ((b.isMarker && v.isNumber()) || (a.isMarker && w.isNumber())) && !c.rules.former() {
+		return 1, true
+	}
 	v, w = a.beside(v, w), b.beside(w, v)
 	switch {
 	case v.isText() && w.isText():
-		if t, ok := b.asTime(w); ok {
-			if s, ok := a.asTime(v); ok {
-				return s.compare(t)
-			}
+		s, first := a.asTime(v)
+		t, second := b.asTime(w)
+		switch {
+		case first && second:
+			return s.compare(t)
+		case !c.spend(min(len(v.text), len(w.text))):
+			return 0, false
+		case c.rules.former():
+			return bytes.Compare(v.text, w.text), true
 		}
-		return bytes.Compare(v.text, w.text), c.spend(min(len(v.text), len(w.text)))
+		return orderSpellings(v.text, w.text, first || second, ordered)
 	case v.kind == JSON && w.kind == JSON:
 		if !c.spend(canonicalDepthMax * (len(v.text) + len(w.text))) {
 			return 0, false
 		}
-		return bytes.Compare(c.canonical[0].of(v.text), c.canonical[1].of(w.text)), true
+		s, t := c.canonical[0].of(v.text), c.canonical[1].of(w.text)
+		if ordered && !c.rules.former() {
+			return orderJSON(s, t), s[0] == t[0]
+		}
+		return bytes.Compare(s, t), true
 	case v.kind == Time && w.kind != Time:
 		t, ok := w.toTime()
 		order, _ = v.compare(t)
-		return order, ok
+		return order, ok && !c.rules.misreads(w, v.isDated())
 	case v.kind != Time && w.kind == Time:
 		t, ok := v.toTime()
 		order, _ = t.compare(*w)
-		return order, ok
+		return order, ok && !c.rules.misreads(v, w.isDated())
 	}
 	return v.compare(*w)
+}
+
+// noteMisfit counts two values that cannot be compared, under the name of blamed.
+func (c *calculator) noteMisfit(u *use, blamed *Expr, a *comparand, v *Value, b *comparand, w *Value) {
+	c.unusable(blamed)
+	if c.looked > c.workMax { // which is not their fault
+		return
+	}
+	second, want := misfit(a.beside(v, w), b.beside(w, v))
+	if second {
+		a, v = b, w
+	}
+	first := u.reason
+	if u.refuse(a.expr, v, want); u.reason != first {
+		u.blamed = blamed
+	}
 }
 
 // culprit is what is counted if the operands of e do not fit each other: the only one that is not a constant, or e.
@@ -97,30 +120,36 @@ func comparison(less, equal, greater truth) *function {
 			a, b = b, a
 			results = [3]truth{greater, equal, less}
 		}
-		return c.compareOperands(a, b, results, culprit(e))
+		if t, ok := b.expr.Value.toTime(); ok && b.at.isNumber() && alwaysTime(a.expr) {
+			b.quoted = t // CheckComparedNumber has seen it, or the pipeline is older than that
+		}
+		return c.compareOperands(a, b, results, e)
 	}
 	return &function{takes: "aa", condition: compile, prepare: checkComparedTime}
 }
 
 // compareOperands has shortcuts for the usual filters, in which b is a constant.
-func (c *calculator) compareOperands(a, b *comparand, results [3]truth, blamed *Expr) func() truth {
+func (c *calculator) compareOperands(a, b *comparand, results [3]truth, e *Expr) func() truth {
+	u, blamed, onlyEquality := c.uses.useOf(e, 0), culprit(e), results[0] == results[2]
 	general := func(v, w *Value) truth {
 		if v.kind <= Null || w.kind <= Null {
+			u.values--
 			return isUnknown
 		}
-		order, ok := c.compare(a, v, b, w)
+		order, ok := c.compare(a, v, b, w, !onlyEquality)
 		if !ok {
-			c.unusable(blamed)
+			c.noteMisfit(u, blamed, a, v, b, w)
 			return isUnknown
 		}
 		return results[order+1]
 	}
 	left, right := a.operand, b.operand
-	if b.constant && b.at.kind == String && b.quoted.kind != Time {
-		text, onlyEquality := b.at.text, results[0] == results[2]
+	if b.constant && b.at.kind == String && b.quoted.kind != Time && isPlainText(b.at.text) {
+		text, mayMisread := b.at.text, !onlyEquality || !b.isMarker
 		return func() truth {
+			u.values++
 			switch v := left.get(); {
-			case v.kind != String:
+			case v.kind != String, mayMisread && mayBeTime(v.text):
 				return general(v, right.at)
 			case !onlyEquality:
 				return results[bytes.Compare(v.text, text)+1]
@@ -132,6 +161,7 @@ func (c *calculator) compareOperands(a, b *comparand, results [3]truth, blamed *
 	}
 	return func() truth {
 		v, w := left.get(), right.get()
+		u.values++
 		if v.kind == Int && w.kind == Int {
 			return results[cmp.Compare(int64(v.bits), int64(w.bits))+1]
 		}
@@ -163,7 +193,7 @@ func (c *calculator) same(a *comparand, v *Value, b *comparand, w *Value) bool {
 	if v.kind <= Null || w.kind <= Null {
 		return v.kind <= Null && w.kind <= Null
 	}
-	order, ok := c.compare(a, v, b, w)
+	order, ok := c.compare(a, v, b, w, false)
 	return ok && order == 0
 }
 
@@ -185,7 +215,7 @@ func compileNullIf(c *calculator, e *Expr) func() *Value {
 // extremeOf compiles greatest (1) or least (-1), which ignore NULL.
 func extremeOf(sign int) func(*calculator, *Expr) func() *Value {
 	return func(c *calculator, e *Expr) func() *Value {
-		operands, blamed := c.comparands(e.Args), culprit(e)
+		operands, blamed, u := c.comparands(e.Args), culprit(e), c.uses.useOf(e, 0)
 		return func() *Value {
 			best, owner := &nullResult, operands[0]
 			for _, o := range operands {
@@ -197,9 +227,11 @@ func extremeOf(sign int) func(*calculator, *Expr) func() *Value {
 					best, owner = v, o
 					continue
 				}
-				switch order, ok := c.compare(o, v, owner, best); {
+				u.values++
+				switch order, ok := c.compare(o, v, owner, best, true); {
 				case !ok:
-					return c.refuse(blamed)
+					c.noteMisfit(u, blamed, o, v, owner, best)
+					return &nullResult
 				case order == sign:
 					best, owner = o.beside(v, best), o
 				default:

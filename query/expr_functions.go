@@ -172,24 +172,60 @@ func (c *calculator) call(e *Expr) func() *Value {
 		types[i] = f.typeOf(i)
 		operands[i] = c.argument(arg, types[i])
 	}
+	var times uint8 // a bit for each argument that is one; no such function has many
+	for i := range min(len(e.Args), 8) {
+		if readsTime(e, i) {
+			times |= 1 << i
+		}
+	}
+	dated, u := times != 0 && readsDate(e), c.uses.useOf(e, 0)
+	if e.Tries || e.Op == "try_strptime" {
+		u = new(use)
+	}
 	args := make([]Value, len(operands))
 	var result Value
 	return func() *Value {
 		for i, o := range operands {
-			args[i] = *o.get()
+			given := o.get()
+			args[i] = *given
 			switch v := &args[i]; {
 			case v.kind <= Null && !f.nulls:
 				return &nullResult
 			case !c.spend(len(v.text)):
 				return c.refuse(e)
+			case times>>i&1 == 1 && v.isNumber() && !c.takesTime(u, e.Args[i], v, dated):
+				u.values++
+				return &nullResult
 			case v.kind > Null && !convertArgument(v, types[i]):
-				return c.refuse(e.Args[i])
+				u.values++
+				if times>>i&1 == 1 {
+					return c.reject(u, e.Args[i], given, 't')
+				}
+				return c.reject(u, e.Args[i], given, types[i])
 			}
 		}
+		u.values++
 		if result = eval(c, args); result.kind == Missing {
+			u.noteFailure(e, args, times != 0)
 			return c.refuse(e)
 		}
 		return &result
+	}
+}
+
+// noteFailure is for a function that has no result. Only that of a conversion says that its argument does not fit.
+func (u *use) noteFailure(e *Expr, args []Value, toTime bool) {
+	switch v := &args[0]; {
+	case e.Op == "strptime":
+		u.refuseFor(e, v, "does not have the format "+shownConstant(e.Args[1]))
+	case e.Op != "cast":
+	case toTime:
+		first := u.reason
+		if u.refuse(e.Args[0], v, 't'); u.reason != first {
+			u.blamed = e
+		}
+	default:
+		u.refuseFor(e, v, "cannot be converted: TRY_CAST takes it for NULL")
 	}
 }
 
@@ -206,7 +242,7 @@ func (f *function) evalFor(e *Expr) evalFunc {
 
 // argument compiles an operand of the given type. A constant is converted once.
 func (c *calculator) argument(e *Expr, want byte) operand {
-	if e.Op == OpConstant {
+	if e.Op == OpConstant && (want != 't' || !e.Value.isNumber()) { // such a number has yet to be checked
 		if v, ok := convertConstant(e.Value, want); ok {
 			return operand{at: &v}
 		}
@@ -227,6 +263,7 @@ var argumentTypes = map[byte]string{
 	'w': "a number, a time or an interval",
 	'j': "an array",
 	'l': "text or an array",
+	'o': "an object",
 }
 
 // convertArgument gives a value that is not NULL the type that a function wants, if it can have it.

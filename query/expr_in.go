@@ -11,24 +11,28 @@ const (
 func compileIn(c *calculator, e *Expr) func() truth {
 	a := c.comparand(e.Args[0])
 	items := c.comparands(e.Args[1:])
-	blamed := culprit(e)
+	blamed, u := culprit(e), c.uses.useOf(e, 0)
 	general := func(v *Value) truth {
 		c.looked += len(items) * itemWork
-		result, usable := isFalse, true
+		result := isFalse
+		var unfit *comparand
+		var unfitValue *Value
 		for _, item := range items {
 			w := item.get()
 			if w.kind <= Null {
 				result = isUnknown
 				continue
 			}
-			order, ok := c.compare(a, v, item, w)
+			order, ok := c.compare(a, v, item, w, false)
 			if ok && order == 0 {
 				return isTrue
 			}
-			usable = usable && ok
+			if !ok {
+				unfit, unfitValue = item, w
+			}
 		}
-		if !usable {
-			c.unusable(blamed)
+		if unfit != nil {
+			c.noteMisfit(u, blamed, a, v, unfit, unfitValue)
 			return isUnknown
 		}
 		return result
@@ -36,13 +40,15 @@ func compileIn(c *calculator, e *Expr) func() truth {
 	set, left := newConstantSet(items), a.operand
 	return func() truth {
 		v := left.get()
+		if v.kind <= Null {
+			return isUnknown
+		}
+		u.values++
 		found := false
 		switch {
-		case v.kind <= Null:
-			return isUnknown
 		case v.kind == Int && set.allInts:
 			_, found = slices.BinarySearch(set.ints, int64(v.bits))
-		case v.kind == String && set.allTexts:
+		case v.kind == String && set.allTexts && !(set.hasDigits && mayBeTime(v.text)):
 			found = set.hasText(v.text)
 		case set.allNumbers && v.isNumber():
 			_, found = slices.BinarySearchFunc(set.numbers, *v, compareNumbers)
@@ -59,6 +65,7 @@ func compileIn(c *calculator, e *Expr) func() truth {
 // constantSet is the list of IN, prepared for the types that all its items have.
 type constantSet struct {
 	allInts, allNumbers, allTexts bool
+	hasDigits                     bool  // a text may be meant as a time
 	otherwise                     truth // for a value that is not in it
 
 	ints    []int64 // sorted
@@ -79,7 +86,8 @@ func newConstantSet(items []*comparand) *constantSet {
 		case v.kind <= Null:
 			s.otherwise = isUnknown
 			count--
-		case v.kind == String && item.quoted.kind != Time:
+		case v.kind == String && item.quoted.kind != Time && isPlainText(v.text):
+			s.hasDigits = s.hasDigits || !item.isMarker
 			s.texts = append(s.texts, string(v.text))
 			v = &item.quoted
 		}

@@ -32,12 +32,18 @@ func like(ignoreCase bool) *function {
 // likeParts compiles the usual LIKE, whose pattern is a constant with no wildcard but %.
 func (c *calculator) likeParts(e *Expr) func() truth {
 	o, parts := c.operand(e.Args[0]), bytes.Split(e.Args[1].Value.text, []byte("%"))
+	u := c.uses.useOf(e, 0)
 	return func() truth {
 		v := o.get()
-		if v.isText() && c.spend(len(v.text)) {
-			return truthOf(hasParts(v.text, parts))
+		if v.kind <= Null {
+			return isUnknown
 		}
-		if v.kind > Null {
+		switch u.values++; {
+		case !v.isText():
+			c.reject(u, e.Args[0], v, 's')
+		case c.spend(len(v.text)):
+			return truthOf(hasParts(v.text, parts))
+		default:
 			c.unusable(e.Args[0])
 		}
 		return isUnknown

@@ -44,13 +44,16 @@ func (c *calculator) condition(e *Expr) func() truth {
 
 // truth reads o, which is e compiled, as a condition.
 func (c *calculator) truth(e *Expr, o operand) func() truth {
+	u := c.uses.useOf(e, 'b')
 	return func() truth {
 		v := o.get()
 		if v.kind == Bool {
+			u.values++
 			return truth(v.bits)
 		}
 		if v.kind > Null {
-			c.unusable(e)
+			u.values++
+			c.reject(u, e, v, 'b')
 		}
 		return isUnknown
 	}

@@ -1,7 +1,7 @@
 package query
 
 import (
-	"bytes"
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,13 +13,21 @@ type FieldCounts []fieldCount
 
 type fieldCount struct {
 	named
-	summed, ranked bool // by sum or avg; by min or max
-	operands       mix  // that the filter compares it with
-	bounds         mix  // those of them that it must be above or below
-	timed          bool // an operand is a time in quotes
-	seen           mix
-	present        int
-	unusable       int
+	expr     *Expr       // its name, for errors
+	summed   bool        // by sum or avg
+	ranks    *rankCounts // of min and max; may be nil
+	operands mix         // that the filter compares it with
+	bounds   mix         // those of them that it must be above or below
+	timed    bool        // an operand is a time in quotes
+	notTime  *constant   // an operand that would be misread beside a time; may be nil
+	declared bool        // it is the ts_field, or one of time_fields
+	windowed bool        // a message needs it as its time
+	dated    bool        // see rules.misreads
+	seen     mix
+	present  int
+	unusable int
+
+	filtered, measured, asTime use
 }
 
 // mix counts numbers and strings, which are never equal and have no common order.
@@ -48,18 +56,25 @@ func (m mix) clashes(others mix) int {
 func newFieldCounts(f *fieldSet, filter []condition, measures []measure) FieldCounts {
 	counts := make(FieldCounts, len(f.names))
 	for i, field := range f.names {
-		counts[i].named = field
+		counts[i].named, counts[i].expr = field, &Expr{Op: OpField, Text: field.name}
+		counts[i].declared = slices.Contains(f.times, field.place)
 	}
 	for _, m := range measures {
 		switch m.op {
 		case measureSum, measureAvg:
 			counts.at(m.place).summed = true
 		case measureMin, measureMax:
-			counts.at(m.place).ranked = true
+			c := counts.at(m.place)
+			c.ranks = &rankCounts{expr: c.expr, isField: true}
 		}
 	}
 	counts.noteOperands(filter)
 	return counts
+}
+
+func (counts FieldCounts) memoryBytes() int {
+	const fieldBytes = 1 << 10 // with its expression, examples and ranks, about
+	return len(counts) * fieldBytes
 }
 
 func (counts FieldCounts) at(place int) *fieldCount {
@@ -74,15 +89,41 @@ func (counts FieldCounts) noteOperands(filter []condition) {
 			continue
 		}
 		field := counts.at(c.place)
+		field.declared = field.declared || c.isTime
 		for _, w := range append([]constant{c.value}, c.items...) {
-			field.timed = field.timed || (w.isTime && w.value.kind == String && c.op != opContains)
+			isText := w.value.kind == String && c.op != opContains
+			field.timed = field.timed || (isText && w.isTime)
+			field.dated = field.dated || (isText && w.isTime && w.instant.ms >= year2000*1000)
+			if w.inOtherUnit || (isText && !w.isTime && (c.op.isOrdered() || hasDigit(w.value.text))) {
+				field.notTime = &w
+			}
 			if c.isTime && w.isTime { // a time may be written either way
 				continue
 			}
+			if isText && c.op == opNe && !hasDigit(w.value.text) { // no number is "n/a"
+				continue
+			}
 			field.operands.add(&w.value)
-			if c.op != opEq && c.op != opNe && c.op != opIn && c.op != opContains {
+			if c.op.isOrdered() {
 				field.bounds.add(&w.value)
 			}
+		}
+	}
+}
+
+// needTime notes that a message is skipped without a time in that place, which is -1 for the log's.
+func (counts FieldCounts) needTime(place int, dated bool) {
+	if place >= 0 {
+		c := counts.at(place)
+		c.windowed, c.dated = true, c.dated || dated
+	}
+}
+
+// restartRanks is for when a pipeline has closed a window.
+func (counts FieldCounts) restartRanks() {
+	for i := range counts {
+		if c := counts[i].ranks; c != nil {
+			c.restart()
 		}
 	}
 }
@@ -97,10 +138,73 @@ func (counts FieldCounts) note(values []Value, matched bool) {
 		}
 		c.present++
 		c.seen.add(v)
-		if c.miscompares(v) || c.mistimed(v) || v.variant == notATime || (matched && c.mismeasures(v)) {
+		if !c.fits(v, matched) {
 			c.unusable++
 		}
 	}
+}
+
+func (c *fieldCount) fits(v *Value, matched bool) bool {
+	switch {
+	case v.variant == notATime:
+		c.asTime.values++
+		c.asTime.refuse(c.expr, v.replaced(), 't')
+		return false
+	case v.kind == Null:
+		return v.variant != notFinite
+	case c.windowed:
+		_, ok := (*rules)(nil).eventTime(v, c.dated)
+		c.asTime.noteTime(c.expr, v, ok)
+	case c.declared:
+		c.asTime.values++
+	}
+	fits := c.fitsFilter(v)
+	if matched && c.ranks != nil {
+		c.ranks.note(v)
+		fits = fits && (v.kind != String || !numeral(v.text)) // "9" is above "10"
+	}
+	if matched && c.summed {
+		if c.measured.values++; !v.summable() {
+			c.measured.refuse(c.expr, v, 'n')
+			return false
+		}
+	}
+	return fits
+}
+
+func (c *fieldCount) fitsFilter(v *Value) bool {
+	u := &c.filtered
+	switch u.values++; {
+	case c.timed && c.mistimed(v):
+		u.refuse(c.expr, v, 't')
+	case c.notTime != nil && c.misreadsOperand(v):
+		u.refuse(&Expr{Op: OpConstant, Value: c.notTime.value, Text: example(&c.notTime.value)}, &c.notTime.value, 't')
+		u.blamed = c.expr
+	case !c.miscompares(v):
+		return true
+	case v.kind == String:
+		u.refuse(c.expr, v, 'n')
+	case c.timed:
+		u.refuse(c.expr, v, 't')
+	default:
+		u.refuseFor(c.expr, v, "is a number, but the filter compares it with text: leave out the quotes there")
+	}
+	u.convertible = 0 // another condition may exclude its message anyway
+	return false
+}
+
+// check fails a query whose unusable values are more than odd ones among good ones. The error is a *RequestError.
+func (counts FieldCounts) check() error {
+	for _, c := range counts {
+		err := cmp.Or(c.asTime.check(), c.filtered.check(), c.measured.check())
+		if err == nil && c.ranks != nil {
+			err = c.ranks.check()
+		}
+		if err != nil {
+			return &RequestError{"bad_query", err.Error() + " (functions and CAST need SQL)"}
+		}
+	}
+	return nil
 }
 
 // miscompares reports whether v meets only the other type. Beside a bound, a test for a marker like "n/a" is no excuse.
@@ -110,19 +214,22 @@ func (c *fieldCount) miscompares(v *Value) bool {
 	return one.clashes(c.operands) > 0 || (one.clashes(c.bounds) > 0 && (v.kind != String || numeral(v.text)))
 }
 
-// mistimed reports whether v is compared with a time, but as text, like 15/03/2026. Text without a digit is more likely
-// a marker than a date.
+// mistimed reports whether v is compared with a time, but is none, like 15/03/2026 or Unix seconds. A marker without a
+// digit just differs from it.
 func (c *fieldCount) mistimed(v *Value) bool {
-	if !c.timed || v.kind != String {
-		return false
+	if v.kind != String {
+		return c.declared && (*rules)(nil).misreads(v, c.dated)
 	}
-	_, isTime := parseTime(v.text)
-	return !isTime && bytes.ContainsAny(v.text, "0123456789")
+	return classOf(v) != timeClass && hasDigit(v.text)
 }
 
-// mismeasures reports whether a sum leaves v out, or min and max take a number in quotes, where "9" is above "10".
-func (c *fieldCount) mismeasures(v *Value) bool {
-	return (c.summed && v.kind > Null && !v.summable()) || (c.ranked && v.kind == String && numeral(v.text))
+// misreadsOperand reports whether v is a time, which notTime is not.
+func (c *fieldCount) misreadsOperand(v *Value) bool {
+	w := &c.notTime.value
+	if w.kind == String && v.kind == String && c.bounds.strings > 0 && !c.notTime.isPlain {
+		return classOf(v) == timeClass || (isOtherDate(w.text) && isOtherDate(v.text))
+	}
+	return (w.kind == String || c.declared || v.kind == Time) && classOf(v) == timeClass
 }
 
 // numeral reports whether text is a decimal number. It is asked for each message, so it does without regexp.
@@ -164,16 +271,23 @@ func (j *joiner) fieldCounts(side uint8) FieldCounts {
 	return counts
 }
 
+func (c fieldCount) unusableValues() int {
+	if c.ranks == nil {
+		return c.unusable
+	}
+	return max(c.unusable, c.ranks.outranked) // a sum may have counted the same ones
+}
+
 // unusable is by name, and nil if there were no such values.
 func (counts FieldCounts) unusable() (found map[string]int) {
 	for _, c := range counts {
-		if c.unusable == 0 {
+		if c.unusableValues() == 0 {
 			continue
 		}
 		if found == nil {
 			found = map[string]int{}
 		}
-		found[c.name] = c.unusable
+		found[c.name] = c.unusableValues()
 	}
 	return found
 }
@@ -181,8 +295,8 @@ func (counts FieldCounts) unusable() (found map[string]int) {
 // AppendMembers appends `,"fields":{…}` and `,"unusable":{…}`, with a prefix before these names, unless they are empty.
 func (counts FieldCounts) AppendMembers(b []byte, prefix string) []byte {
 	b = counts.appendMember(b, prefix+"fields", func(c fieldCount) int { return c.present })
-	unusable := slices.DeleteFunc(slices.Clone(counts), func(c fieldCount) bool { return c.unusable == 0 })
-	return unusable.appendMember(b, prefix+"unusable", func(c fieldCount) int { return c.unusable })
+	unusable := slices.DeleteFunc(slices.Clone(counts), func(c fieldCount) bool { return c.unusableValues() == 0 })
+	return unusable.appendMember(b, prefix+"unusable", fieldCount.unusableValues)
 }
 
 func (counts FieldCounts) appendMember(b []byte, name string, count func(fieldCount) int) []byte {

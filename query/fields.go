@@ -20,6 +20,7 @@ type fieldSet struct {
 	times     []int   // places of those that are declared times
 	spellings int     // paths that are only other spellings
 	topic     topicField
+	rules     *rules
 }
 
 // alias is another name of a field, or of what leads to one.
@@ -151,7 +152,7 @@ func (f *fieldSet) resolve(values []Value) {
 		}
 	}
 	for _, place := range f.times {
-		values[place] = asTime(values[place])
+		values[place] = f.rules.asTime(values[place])
 	}
 }
 

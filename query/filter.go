@@ -38,17 +38,18 @@ var opNames = map[string]op{
 // the field holds that type, and two strings that are both times compare as times. A number is read as a time only if
 // the field is known to be one: the ts_field, one of time_fields, or by its format.
 type condition struct {
-	op     op
-	part   part
-	header []byte // the name, of partHeader
-	place  int    // of the field's value
-	isTime bool   // the field is the ts_field
-	value  constant
-	items  []constant // of in, sorted by Order
-	times  []instant  // the strings among them that are times, sorted
-	floats []Value    // the numbers among them as a Float meets them, sorted
-	exists bool
-	inner  []condition
+	op        op
+	part      part
+	header    []byte // the name, of partHeader
+	place     int    // of the field's value
+	isTime    bool   // the field is the ts_field
+	value     constant
+	items     []constant // of in, sorted by Order
+	times     []instant  // the strings among them that are times, sorted
+	floats    []Value    // the numbers among them as a Float meets them, sorted
+	hasClocks bool       // among them are times of day
+	exists    bool
+	inner     []condition
 
 	ignoreCase bool // the strings of value and items are folded
 }
@@ -149,7 +150,7 @@ func (c *filterCompiler) operand(node *condition, l *literal, path string) error
 			return badQuery(path, "can be an array only with the op in")
 		}
 		return badQuery(path, "must be an array")
-	case kind == Null && node.op >= opLt && node.op <= opGe:
+	case kind == Null && node.op.isOrdered():
 		return badQuery(path, "is null, which has no order")
 	}
 	c.items += len(l.items)
@@ -169,6 +170,9 @@ func (c *filterCompiler) operand(node *condition, l *literal, path string) error
 		if item.isTime && item.value.kind == String {
 			node.times = append(node.times, item.instant)
 		}
+		if _, ok := parseClock(item.value.text); ok {
+			node.hasClocks = true
+		}
 		if item.value.isNumber() {
 			node.floats = append(node.floats, item.float)
 		}
@@ -180,6 +184,7 @@ func (c *filterCompiler) operand(node *condition, l *literal, path string) error
 // matcher judges messages. It belongs to one goroutine.
 type matcher struct {
 	message *Message // at hand
+	rules   *rules
 	scan    jsonscan.Scanner
 	expired func() bool // see Limits; may be nil
 	looked  int         // bytes that were looked through since that was asked
@@ -232,6 +237,11 @@ func (m *matcher) compares(c *condition, v Value) bool {
 	if c.ignoreCase {
 		v = m.inCaseOf(c, v)
 	}
+	if c.part == partField && !m.rules.former() {
+		if holds, decided := c.comparesTimes(&v); decided {
+			return holds
+		}
+	}
 	switch c.op {
 	case opEq:
 		return c.equal(v, &c.value)
@@ -241,10 +251,46 @@ func (m *matcher) compares(c *condition, v Value) bool {
 		return c.in(v)
 	}
 	order, ok := c.compare(v, &c.value)
-	if !ok {
-		return false
+	return ok && c.op.accepts(order)
+}
+
+// comparesTimes decides where compare would misread a time: in another unit, beside text that is none, or of day.
+func (c *condition) comparesTimes(v *Value) (holds, decided bool) {
+	w := &c.value
+	switch {
+	case c.op == opIn:
+		if !c.hasClocks || v.kind != String {
+			return false, false
+		}
+		nanos, ok := parseClock(v.text)
+		return slices.ContainsFunc(c.items, func(w constant) bool {
+			other, isClock := parseClock(w.value.text)
+			return isClock && other == nanos
+		}), ok
+	case v.kind == String && w.value.kind == String:
+		if (c.op.isOrdered() && w.isTime) || mayBeTime(v.text) || !w.isPlain {
+			if _, isTime := parseTime(v.text); !isTime || !w.isTime {
+				order, ok := orderSpellings(v.text, w.value.text, isTime || w.isTime, c.op.isOrdered())
+				return ok && c.op.accepts(order), true
+			}
+		}
+	case v.kind == Time || (c.isTime && v.kind == String):
+		return false, w.inOtherUnit
+	case c.isTime && w.isTime && w.value.kind == String:
+		return false, (*rules)(nil).misreads(v, w.instant.ms >= year2000*1000)
 	}
-	switch c.op {
+	return false, false
+}
+
+func (o op) isOrdered() bool { return o >= opLt && o <= opGe }
+
+// accepts reports whether a comparison holds for values in that order.
+func (o op) accepts(order int) bool {
+	switch o {
+	case opEq:
+		return order == 0
+	case opNe:
+		return order != 0
 	case opLt:
 		return order < 0
 	case opLe:

@@ -9,7 +9,8 @@ import (
 // matches reports whether a filter, the members of an array, takes a message.
 func matches(t *testing.T, filter, message string) bool {
 	t.Helper()
-	return run1(t, `"window":{"size_ms":1,"ts_field":"at"},"filter":[`+filter+`]`, stream(message)).Matched == 1
+	q := compiled(t, `"window":{"size_ms":1,"ts_field":"at"},"filter":[`+filter+`]`)
+	return newEvaluator(q).evaluate(&Message{Value: []byte(message)}) == matched
 }
 
 func TestFilters(t *testing.T) {

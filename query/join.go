@@ -131,6 +131,9 @@ func newJoinRun(j *Join, l Limits) *joinRun {
 		r.feeds[side].first = make(map[PartitionKey]uint64)
 		r.feeds[side].after, r.feeds[side].resume = make(map[PartitionKey]uint64), make(map[PartitionKey]uint64)
 	}
+	for side := 0; side < len(r.counted) && j.program == nil; side++ {
+		r.counted[side].needTime(j.sides[side].ts, false)
+	}
 	r.emit = r.addRow
 	r.open = func(side uint8, partition PartitionKey, offset uint64) {
 		lower(r.feeds[side].resume, partition, offset)
@@ -294,8 +297,8 @@ func (r *joinRun) finish() (*JoinResult, error) {
 	if !r.cut && !r.joiner.finish() {
 		r.unfinished(true)
 	}
-	if r.err != nil {
-		return nil, r.err
+	if err := cmp.Or(r.err, r.counted[leftSide].check(), r.counted[rightSide].check()); err != nil {
+		return nil, err
 	}
 	found.TruncatedBy = r.stoppedBy
 	if r.stoppedBy == "" && (r.feeds[leftSide].limited || r.feeds[rightSide].limited) {

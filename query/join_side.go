@@ -156,7 +156,7 @@ func (r *sideReader) readTime(m *Message) bool {
 		r.timeMs = int64(m.TimeMs)
 		return m.TimeMs <= timeMsMax
 	}
-	at, ok := instantOf(r.values[r.ts])
+	at, ok := r.rules.eventTime(&r.values[r.ts], false)
 	r.timeMs = at.ms
 	return ok
 }

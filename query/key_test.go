@@ -101,7 +101,7 @@ func TestUpgradesSplitNoGroup(t *testing.T) {
 func TestOlderNodesReadExactSumsAsFloats(t *testing.T) {
 	for _, v := range numbersOf("12345678901234567890123 -1e30 -19.5 1e-18") {
 		var a accumulator
-		a.add(measureSum, v)
+		a.add(&measure{op: measureSum}, v)
 		r := codec.NewReader(a.appendState(nil, measureSum)[1:])
 		old := total{high: r.Varint(), low: r.Uint64(), floats: r.Bool()}
 		old.sum, old.rest = math.Float64frombits(r.Uint64()), math.Float64frombits(r.Uint64())

@@ -23,12 +23,14 @@ type literal struct {
 // Numbers are parsed exactly, like those in messages. A literal's other readings (a time, a duration, bytes) are
 // computed once, not per message.
 type constant struct {
-	value    Value
-	instant  instant // what it is as a time
-	isTime   bool
-	duration Value  // what it is as a duration, Missing if it is none
-	float    Value  // what a Float is compared with
-	bytes    []byte // what it is as base64, nil if it is not
+	value       Value
+	instant     instant // what it is as a time
+	isTime      bool
+	inOtherUnit bool   // it is a number, but no time in milliseconds
+	isPlain     bool   // see isPlainText
+	duration    Value  // what it is as a duration, Missing if it is none
+	float       Value  // what a Float is compared with
+	bytes       []byte // what it is as base64, nil if it is not
 }
 
 // UnmarshalJSON takes scalars and arrays of scalars.
@@ -73,6 +75,8 @@ func readConstant(text []byte) (constant, error) {
 		}
 	}
 	c.instant, c.isTime = instantOf(c.value)
+	form := formOf(&c.value)
+	c.inOtherUnit, c.isPlain = form != inMilliseconds && form != inDays, isPlainText(c.value.text)
 	if c.value.kind == String {
 		if d, ok := parseDuration(c.value.text); ok {
 			c.duration = d

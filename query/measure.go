@@ -30,6 +30,17 @@ var callNames = map[string]measureOp{
 // ranks reports whether op keeps one of the values.
 func (op measureOp) ranks() bool { return op == measureMin || op == measureMax }
 
+// sign is 1 if op looks for the largest value, -1 if for the smallest, and else 0.
+func (op measureOp) sign() int {
+	switch op {
+	case measureMax, measureArgMax:
+		return 1
+	case measureMin, measureArgMin:
+		return -1
+	}
+	return 0
+}
+
 // keepsValues reports whether op may keep a copy of its arguments.
 func (op measureOp) keepsValues() bool {
 	return op.ranks() || op == measureCountDistinct || op == measureArgMin || op == measureArgMax
@@ -42,6 +53,7 @@ type measure struct {
 	first int // the first measure of that field
 	name  string
 	label []byte // `"name":`
+	rules *rules
 
 	fromSQL  bool
 	rank     int     // of arg_min and arg_max: the place of the value to rank by
@@ -106,27 +118,26 @@ func (t *tally) add(v *Value) {
 }
 
 // improves reports whether v, which is not null, is better than the best so far.
-func (e *extreme) improves(op measureOp, v *Value) bool {
+func (e *extreme) improves(m *measure, v *Value) bool {
 	if e.best.kind == Missing {
 		return true
 	}
 	if v.kind == Int && e.best.kind == Int {
-		return v.bits != e.best.bits && (v.Int() < e.best.Int()) == (op == measureMin)
+		return v.bits != e.best.bits && (v.Int() < e.best.Int()) == (m.op == measureMin)
 	}
-	order := v.Order(e.best)
 	if e.best.kind == String && (v.kind == Duration || v.kind == Time) { // versions without tags stored these as text
 		if d, ok := parseDuration(e.best.text); ok {
-			order = v.Order(d)
+			return m.rules.prefers(m.op.sign(), v, &d) > 0
 		} else if t, ok := parseTime(e.best.text); ok {
-			order = v.Order(t)
+			return m.rules.prefers(m.op.sign(), v, &t) > 0
 		}
 	}
-	return (op == measureMin && order < 0) || (op == measureMax && order > 0)
+	return m.rules.prefers(m.op.sign(), v, &e.best) > 0
 }
 
 // merge adds what b has seen, which came later unless the arrivals say otherwise.
-func (a *accumulator) merge(op measureOp, b *accumulator) {
-	switch {
+func (a *accumulator) merge(m *measure, b *accumulator) {
+	switch op := m.op; {
 	case op == measureCount:
 		a.count += b.count
 	case !op.ranks():
@@ -134,10 +145,10 @@ func (a *accumulator) merge(op measureOp, b *accumulator) {
 		a.count += b.count
 	case b.best.kind == Missing:
 	case b.arrival < a.arrival:
-		if !b.improves(op, &a.best) {
+		if !b.improves(m, &a.best) {
 			a.extreme = b.extreme
 		}
-	case a.improves(op, &b.best):
+	case a.improves(m, &b.best):
 		a.extreme = b.extreme
 	}
 }

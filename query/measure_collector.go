@@ -15,7 +15,7 @@ type collector interface {
 	// add takes a message. arrival rises from one message to the next.
 	add(c int32, m *measure, values []Value, arrival uint64)
 	// merge adds one cell to another. It may change from, which is cleared next.
-	merge(into, from int32)
+	merge(into, from int32, m *measure)
 	clear(c int32)
 	// result is the measure over some cells. It is valid until they change.
 	result(cells []int32, m *measure) Value
@@ -46,10 +46,8 @@ func newCollector(op measureOp) collector {
 	switch op {
 	case measureCountDistinct:
 		return newDistinctSets()
-	case measureArgMin:
-		return &rankedValues{better: -1}
-	case measureArgMax:
-		return &rankedValues{better: 1}
+	case measureArgMin, measureArgMax:
+		return new(rankedValues)
 	case measureQuantile:
 		return new(quantiles)
 	}

@@ -94,7 +94,7 @@ func (s *distinctSets) unlink(set *distinctSet) (hash uint32, key arenaSpan) {
 }
 
 // merge moves the members of the smaller set, so a long session does not pay for each short one that it joins.
-func (s *distinctSets) merge(into, from int32) {
+func (s *distinctSets) merge(into, from int32, _ *measure) {
 	large, small := s.sets.at(into), s.sets.at(from)
 	if large.count < small.count {
 		*large, *small = *small, *large

@@ -159,6 +159,13 @@ func modelResult(m *measure, messages [][]Value) (v Value, tolerance float64) {
 		return v.kind <= Null || values[m.rank].kind <= Null || (m.op == measureQuantile && !v.isNumber())
 	})
 	byRank := func(x, y []Value) int { return x[m.rank].Order(y[m.rank]) }
+	isNumber := func(values []Value) bool { return values[m.rank].isNumber() }
+	if m.op.sign() != 0 && slices.ContainsFunc(messages, isNumber) { // then the times are unusable
+		messages = slices.DeleteFunc(messages, func(values []Value) bool { return !isNumber(values) })
+	}
+	if m.op == measureArgMax { // of equal ranks, the last one wins
+		slices.Reverse(messages)
+	}
 	switch {
 	case m.op == measureCountDistinct:
 		keys := map[string]bool{}
@@ -217,7 +224,7 @@ func TestCallsFollowTheirModel(t *testing.T) {
 		var table [][]Value
 		q := callsOver(t, randomWindow(rng), &table)
 		w, batch := newTwins(t, rng, q), newAggregation(q)
-		w.upgrade()
+		w.switchRules()
 		groups, eachMs := pick(rng, 1, 1, 2, 3), pick(rng, 0.3, 2, 12)
 		var rows [2][]callRow
 		for i := range 700 {

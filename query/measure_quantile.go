@@ -191,7 +191,7 @@ func (q *quantiles) add(c int32, m *measure, values []Value, _ uint64) {
 	q.count(d, 1)
 }
 
-func (q *quantiles) merge(into, from int32) {
+func (q *quantiles) merge(into, from int32, _ *measure) {
 	d := q.cells.at(into)
 	q.count(d, -1)
 	d.merge(q.cells.at(from))

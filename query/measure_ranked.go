@@ -8,9 +8,9 @@ import (
 )
 
 // rankedValues is arg_min or arg_max: the first argument of the message with the best second one. As in DuckDB, a
-// message counts only if neither is null. Of equal ranks, the first message wins.
+// message counts only if neither is null. Equal ranks go by the log's order, so arg_max takes the later message: a
+// batch has one timestamp.
 type rankedValues struct {
-	better int // the sign of Order for a better rank
 	cells  paged[rankedValue]
 	digits []byte
 
@@ -30,7 +30,7 @@ func (s *rankedValues) grow() { s.cells.push(rankedValue{}) }
 func (s *rankedValues) add(c int32, m *measure, values []Value, arrival uint64) {
 	shown, rank := &values[m.place], &values[m.rank]
 	at := s.cells.at(c)
-	if shown.kind <= Null || rank.kind <= Null || (at.rank.kind != Missing && s.compare(rank, &at.rank) <= 0) {
+	if shown.kind <= Null || rank.kind <= Null || (at.rank.kind != Missing && !m.replaces(rank, arrival, at)) {
 		return
 	}
 	s.set(at, rankedValue{s.keep(*shown, at.shown.text), s.keep(*rank, at.rank.text), arrival})
@@ -38,18 +38,20 @@ func (s *rankedValues) add(c int32, m *measure, values []Value, arrival uint64) 
 
 func (s *rankedValues) keep(v Value, own []byte) Value { return v.asStored(&s.digits).copiedInto(own) }
 
-// compare is positive if v is the better rank.
-func (s *rankedValues) compare(v, w *Value) int { return s.better * v.Order(*w) }
-
-// best returns the one of two cells whose message wins.
-func (s *rankedValues) best(v, w *rankedValue) *rankedValue {
-	switch {
-	case w.rank.kind == Missing:
-		return v
-	case v.rank.kind == Missing:
-		return w
+// replaces reports whether a message with that rank wins over the one in a cell.
+func (m *measure) replaces(rank *Value, arrival uint64, at *rankedValue) bool {
+	switch order := m.rules.prefers(m.op.sign(), rank, &at.rank); {
+	case order != 0:
+		return order > 0
+	case m.op == measureArgMax && !m.rules.former():
+		return arrival > at.arrival
 	}
-	if order := s.compare(&w.rank, &v.rank); order > 0 || (order == 0 && w.arrival < v.arrival) {
+	return arrival < at.arrival
+}
+
+// better returns the one of two cells whose message wins.
+func (m *measure) better(v, w *rankedValue) *rankedValue {
+	if w.rank.kind != Missing && (v.rank.kind == Missing || m.replaces(&w.rank, w.arrival, v)) {
 		return w
 	}
 	return v
@@ -69,17 +71,22 @@ func (s *rankedValues) count(v *rankedValue, sign int) {
 	}
 }
 
-func (s *rankedValues) merge(into, from int32) {
-	s.set(s.cells.at(into), *s.best(s.cells.at(into), s.cells.at(from)))
+func (s *rankedValues) merge(into, from int32, m *measure) {
+	s.set(s.cells.at(into), *m.better(s.cells.at(into), s.cells.at(from)))
 }
 
 func (s *rankedValues) clear(c int32) { s.set(s.cells.at(c), rankedValue{}) }
 
-func (s *rankedValues) result(cells []int32, _ *measure) Value {
+func (s *rankedValues) winner(cells []int32, m *measure) *rankedValue {
 	best := s.cells.at(cells[0])
 	for _, c := range cells[1:] {
-		best = s.best(best, s.cells.at(c))
+		best = m.better(best, s.cells.at(c))
 	}
+	return best
+}
+
+func (s *rankedValues) result(cells []int32, m *measure) Value {
+	best := s.winner(cells, m)
 	if best.rank.kind == Missing {
 		return NullValue()
 	}

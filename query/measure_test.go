@@ -14,13 +14,13 @@ import (
 )
 
 // add is the plain form of aggregation.accumulate. It returns true if v is the best now, which the caller has to keep.
-func (a *accumulator) add(op measureOp, v Value) (better bool) {
-	switch {
+func (a *accumulator) add(m *measure, v Value) (better bool) {
+	switch op := m.op; {
 	case v.kind <= Null:
 	case op == measureCount:
 		a.count++
 	case op.ranks():
-		return a.improves(op, &v)
+		return a.improves(m, &v)
 	case v.summable():
 		a.tally.add(&v)
 	}
@@ -31,7 +31,7 @@ func (a *accumulator) add(op measureOp, v Value) (better bool) {
 func measured(op measureOp, values ...Value) string {
 	var a accumulator
 	for _, v := range values {
-		if a.add(op, v) {
+		if a.add(&measure{op: op}, v) {
 			a.best = v
 		}
 	}
@@ -93,10 +93,10 @@ func TestMeasures(t *testing.T) {
 		{measureMin, nil, "null"},
 		{measureMin, []Value{null, {}}, "null"},
 		{measureMin, []Value{text, IntValue(3), FloatValue(2.5)}, "2.5"},
-		{measureMax, []Value{text, IntValue(3), FloatValue(2.5)}, `"7"`},
+		{measureMax, []Value{text, IntValue(3), FloatValue(2.5)}, "3"},
 		{measureMax, []Value{IntValue(1<<53 + 1), FloatValue(1 << 53), IntValue(1 << 53)}, "9007199254740993"},
-		{measureMin, []Value{BoolValue(true), IntValue(0)}, "true"},
-		{measureMax, []Value{array, text}, "[9]"},
+		{measureMin, []Value{BoolValue(true), IntValue(0)}, "0"},
+		{measureMax, []Value{array, text}, `"7"`},
 		{measureMax, []Value{FloatValue(1), IntValue(1)}, "1"},
 	} {
 		if got := measured(c.op, c.values...); got != c.want {
@@ -124,10 +124,10 @@ func TestSumsAreExact(t *testing.T) {
 				v, want = NumberValue([]byte(text)), rational(text)
 			}
 			sum.Add(sum, want)
-			parts[rng.IntN(3)].add(measureSum, v)
+			parts[rng.IntN(3)].add(&measure{op: measureSum}, v)
 		}
-		parts[1].merge(measureSum, &parts[2])
-		parts[0].merge(measureSum, &parts[1])
+		parts[1].merge(&measure{op: measureSum}, &parts[2])
+		parts[0].merge(&measure{op: measureSum}, &parts[1])
 		var a accumulator
 		a.restore(new(codec.NewReader(parts[0].appendState(nil, measureSum))), nil, measureSum)
 		if got, _ := a.appendJSON(nil, measureSum); rational(string(got)).Cmp(sum) != 0 {
@@ -152,7 +152,7 @@ func TestSumsOfFractionsAreCompensated(t *testing.T) {
 		for range 1 + rng.IntN(1000) {
 			f := math.Ldexp(rng.Float64(), rng.IntN(60))
 			exactly.Add(exactly, new(big.Rat).SetFloat64(f))
-			a.add(measureSum, FloatValue(f))
+			a.add(&measure{op: measureSum}, FloatValue(f))
 		}
 		want, _ := exactly.Float64()
 		if got := a.float(); math.Abs(got-want) > math.Nextafter(want, math.Inf(1))-want {

@@ -11,7 +11,7 @@ import (
 // Many siblings are kept in a map, because a message may have millions of members.
 type PathTree struct {
 	Name     string
-	Index    int   // Name as an index of an array, -1 if it is none
+	Index    int   // of the element that it leads to in an array, or -1
 	Here     []int // places, in the list of paths, of those that end here
 	Children []*PathTree
 	Nth      int // of its parent's children
@@ -38,9 +38,10 @@ func (n *PathTree) add(path Path, place int) {
 		n.Here = append(n.Here, place)
 		return
 	}
-	child := n.Member([]byte(path[0]))
+	name, index := cutSubscript(path[0])
+	child := n.Member([]byte(name))
 	if child == nil {
-		child = &PathTree{Name: path[0], Index: arrayIndex(path[0])}
+		child = &PathTree{Name: name, Index: index}
 		n.append(child)
 	}
 	child.add(path[1:], place)

@@ -57,6 +57,9 @@ func (q *Query) Operator() (Operator, error) {
 // MemoryBytes implements Operator.
 func (o *queryOperator) MemoryBytes() int {
 	n := operatorBaseBytes + len(o.values)*operatorPathBytes + cap(o.row) + cap(o.key)
+	if n += o.counted.memoryBytes(); o.sql != nil {
+		n += o.sql.counts.usesBytes()
+	}
 	if o.closed != nil {
 		n += o.closed.readyBytes
 	}
@@ -319,6 +322,7 @@ func (o *queryOperator) closeNext(emit func(Row)) {
 	}
 	emit(row)
 	a.closeNext()
+	o.counted.restartRanks()
 	o.worked = true
 }
 
@@ -338,6 +342,9 @@ func (o *queryOperator) rowOf(g *group) Row {
 func (o *queryOperator) Upgrade() bool {
 	if o.groups != nil {
 		o.groups.sessions.guarded = o.q.window.sessions()
+	}
+	if o.closed != nil && o.q.rules.former() { // they are in another order
+		o.closed.leaders = newLeaders(o.sql.Program)
 	}
 	return o.q.rules.upgrade()
 }

@@ -31,14 +31,15 @@ func (l *Limits) aggregatesMax() int { return min(l.outputMax(), math.MaxInt/4) 
 
 // evaluator judges messages by one query. It belongs to one goroutine.
 type evaluator struct {
-	q       *Query
-	decoder Decoder
-	values  []Value
-	matcher matcher
-	time    instant // of the message at hand
-	timed   bool    // there is such a time
-	why     error   // the message at hand is skipped
-	topic   string  // of the message at hand
+	q         *Query
+	decoder   Decoder
+	values    []Value
+	matcher   matcher
+	time      instant // of the message at hand
+	timed     bool    // there is such a time
+	timeValue *Value  // that it was read from, unless it is the log's
+	why       error   // the message at hand is skipped
+	topic     string  // of the message at hand
 
 	topicText []byte     // see setTopic
 	sql       *selectRow // nil in the JSON form
@@ -54,7 +55,9 @@ const (
 )
 
 func newEvaluator(q *Query) *evaluator {
-	return &evaluator{q: q, decoder: q.format.NewDecoder(q.fields.paths), values: make([]Value, len(q.fields.paths))}
+	e := &evaluator{q: q, decoder: q.format.NewDecoder(q.fields.paths), values: make([]Value, len(q.fields.paths))}
+	e.matcher.rules = q.rules
+	return e
 }
 
 // evaluate decodes and judges a message.
@@ -87,15 +90,16 @@ func (e *evaluator) resolve(m *Message) {
 
 // timeOf finds a message's event time.
 func (e *evaluator) timeOf(m *Message) {
-	if e.sql != nil && e.sql.time != nil {
-		e.time, e.timed = instantOf(*e.sql.time())
+	switch place := e.q.window.tsField; {
+	case e.sql != nil && e.sql.time != nil:
+		e.timeValue = e.sql.time()
+	case place >= 0:
+		e.timeValue = &e.values[place]
+	default:
+		e.time, e.timed = instant{ms: int64(m.TimeMs)}, m.TimeMs <= timeMsMax
 		return
 	}
-	if place := e.q.window.tsField; place >= 0 {
-		e.time, e.timed = instantOf(e.values[place])
-		return
-	}
-	e.time, e.timed = instant{ms: int64(m.TimeMs)}, m.TimeMs <= timeMsMax
+	e.time, e.timed = e.q.rules.eventTime(e.timeValue, e.q.window.dated())
 }
 
 // appendRow appends what is shown of the message at hand. most is where it stops being looked at: the row is then too
@@ -144,6 +148,9 @@ func (q *Query) Run(l Limits, messages iter.Seq[*Message]) (*Result, error) {
 	// So every run gets on by a message, unless its filter is made to take long.
 	r.matcher.expired, r.matcher.looked = l.Expired, -firstLookedBytes
 	if len(q.measures) > 0 {
+		if !q.window.none() {
+			r.result.Fields.needTime(q.window.tsField, q.window.dated())
+		}
 		r.groups = newAggregation(q)
 		r.groups.textMax = l.aggregatesMax()
 	}
@@ -306,6 +313,9 @@ func (r *execution) count(m *Message) {
 
 // finish makes the result complete.
 func (r *execution) finish() (*Result, error) {
+	if err := r.result.Fields.check(); err != nil {
+		return nil, err
+	}
 	if r.result.Scanned > 0 {
 		r.result.Next[r.partition] = r.next
 	}

@@ -241,8 +241,8 @@ func TestWindows(t *testing.T) {
 	}{
 		{`"size_ms":10`, `0 9 10 -1 -10 -11 9.9 -0.5`, `-20--10:1 -10-0:2 0-10:4 10-20:1`, 0},
 		{
-			`"size_ms":10`, `null "soon" true 1e300 8640000000000001 -8640000000000001 "1970-01" 18446744073709551615`,
-			``, 8,
+			`"size_ms":10`, `null "soon" true 1e300 8640000000000001 -8640000000000001 "1970-01" 18446744073709551615 1`,
+			`0-10:1`, 8,
 		},
 		{
 			`"size_ms":10`, `8640000000000000 -8640000000000000`,
@@ -351,7 +351,7 @@ func TestGoingOn(t *testing.T) {
 // Times and bytes of formats that have such are groups and bests like others.
 func TestGroupsOfTimesAndBytes(t *testing.T) {
 	r, err := ParseQuery([]byte(`{` + base + `,"aggregate":{"group_by":["at","raw"],` +
-		`"measures":[{"op":"max","field":"at"},{"op":"min","field":"raw"},{"op":"sum","field":"at"}]}}`))
+		`"measures":[{"op":"max","field":"at"},{"op":"min","field":"raw"}]}}`))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -364,7 +364,7 @@ func TestGroupsOfTimesAndBytes(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := `{"key":"at=1970-01-01T00:00:01.5Z|raw=AAE=","group":{"at":"1970-01-01T00:00:01.5Z","raw":"AAE="},` +
-		`"max_at":"1970-01-01T00:00:01.5Z","min_raw":"AAE=","sum_at":null}`
+		`"max_at":"1970-01-01T00:00:01.5Z","min_raw":"AAE="}`
 	if got := aggregatesOf(t, found); len(got) != 1 || got[0] != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

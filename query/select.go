@@ -86,6 +86,7 @@ type SortKey struct {
 	Expr       *Expr
 	Descending bool
 	NullsFirst bool
+	rules      *rules
 }
 
 // Tables lists those of From, then those of Lookups.

@@ -31,6 +31,7 @@ func (s *Select) Compile(formats []Format) (*Program, error) {
 	if p.Join != nil && p.Window != nil && p.WindowTime == nil {
 		p.WindowTime = logTime(0)
 	}
+	p.orderByLog()
 	ofRow := p.rowExprs()
 	for i, t := range p.Tables() {
 		var ofMessage []*Expr
@@ -59,6 +60,20 @@ func (s *Select) Compile(formats []Format) (*Program, error) {
 	var err error
 	p.timeLayout, err = newTableLayout(&p.From[0], 0, formats[0], []*Expr{p.WindowTime}, nil)
 	return p, err
+}
+
+// orderByLog puts the later message first where ORDER BY _time DESC leaves a tie, as it does for each batch.
+func (p *Program) orderByLog() {
+	if p.Grouped || p.WithTies {
+		return
+	}
+	for _, k := range p.Order {
+		if e := k.Expr; k.Descending && e.Op == OpMeta && e.Name == MetaTime {
+			offset := &Expr{Op: OpMeta, Table: e.Table, Name: MetaOffset, Text: MetaOffset}
+			p.Order = append(slices.Clip(p.Order), SortKey{Expr: offset, Descending: true})
+			return
+		}
+	}
 }
 
 func logTime(table int) *Expr { return &Expr{Op: OpMeta, Table: table, Name: MetaTime, Text: MetaTime} }
@@ -184,15 +199,14 @@ func (p *Program) Clock(source int) Clock {
 		return nil
 	}
 	r := newTableReader(layout, make([]Value, layout.size()), nil)
-	calc := newCalculator(r.values, layout.slot, func(*Expr) {})
-	calc.rules = p.rules
+	calc := p.newCalculator(r.values, layout.slot, nil)
 	value := calc.value(time)
 	return func(m *Message) (int64, bool) {
 		if r.read(r.decoder, m) != nil {
 			return 0, false
 		}
 		calc.reset()
-		at, ok := instantOf(*value())
+		at, ok := p.rules.eventTime(value(), p.Join == nil && p.query.window.dated())
 		return at.ms, ok
 	}
 }

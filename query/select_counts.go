@@ -28,6 +28,9 @@ type selectCounts struct {
 	unusable map[string]*unusableCount
 	join     *IntervalJoin
 	keys     [2][]mix // the types that each key of the join has had
+
+	selectUses
+	ofMeasures []*rankCounts // nil for those that do not rank
 }
 
 type unusableCount struct {
@@ -40,6 +43,16 @@ func newSelectCounts(p *Program, tables []*LookupTable) *selectCounts {
 	c := &selectCounts{unusable: map[string]*unusableCount{}, join: p.Join}
 	for side := 0; p.Join != nil && side < len(c.keys); side++ {
 		c.keys[side] = make([]mix, len(p.Join.Sides[side].Keys))
+	}
+	c.ofMeasures = make([]*rankCounts, len(p.Aggregates))
+	bySlot := map[int]*rankCounts{}
+	for i, call := range p.Aggregates {
+		if m := &p.query.measures[i]; m.op.sign() != 0 {
+			if bySlot[m.rank] == nil {
+				bySlot[m.rank] = c.ranksOf(p, call.Args[len(call.Args)-1])
+			}
+			c.ofMeasures[i] = bySlot[m.rank]
+		}
 	}
 	for _, l := range p.layouts[:len(p.From)] {
 		c.tables = append(c.tables, newColumnCounts(l))
@@ -69,10 +82,15 @@ func (c *selectCounts) unusableByText() map[string]int {
 	for text, n := range c.unusable {
 		all[text] = n.rows
 	}
+	for _, ranks := range c.rankList {
+		if ranks.outranked > 0 { // a sum may have counted the same ones
+			all[ranks.expr.Text] = max(all[ranks.expr.Text], ranks.outranked)
+		}
+	}
 	for _, t := range c.tables {
 		for _, column := range t.columns {
-			if column.notTimes > 0 {
-				all[column.name] += column.notTimes
+			if n := column.asTime.refused + column.notFinite; n > 0 {
+				all[column.name] += n
 			}
 		}
 	}
@@ -124,16 +142,19 @@ type columnCounts struct {
 
 type columnCount struct {
 	named
-	path     string
-	missing  int
-	notTimes int    // values of a field that is declared a time
-	meant    string // a similar field, while no message has had this one
+	path             string
+	missing          int
+	nulls, notFinite int
+	asTime           use // of a field that is declared a time
+	leaf             *Expr
+	meant            string // a similar field, while no message has had this one
 }
 
 func newColumnCounts(l *tableLayout) *columnCounts {
 	c := &columnCounts{table: l.topic}
-	for _, column := range l.columns {
-		c.columns = append(c.columns, columnCount{named: column, path: strings.Join(l.fields.paths[column.place], ".")})
+	for i, column := range l.columns {
+		path := strings.Join(l.fields.paths[column.place], ".")
+		c.columns = append(c.columns, columnCount{named: column, path: path, leaf: l.leaves[i]})
 	}
 	return c
 }
@@ -144,10 +165,16 @@ func (c *columnCounts) note(values []Value, d Decoder) {
 	columns := c.columns
 	for i := range columns {
 		column := &columns[i]
-		if v := &values[column.place]; v.kind == Missing {
+		switch v := &values[column.place]; {
+		case v.kind > Null:
+		case v.kind == Missing:
 			column.missing++
-		} else if v.variant == notATime {
-			column.notTimes++
+		case v.variant == notATime:
+			column.asTime.refuse(column.leaf, v.replaced(), 't')
+		case v.variant == notFinite:
+			column.notFinite++
+		default:
+			column.nulls++
 		}
 	}
 	if c.messages&(c.messages-1) == 0 { // a few messages, each twice as far on

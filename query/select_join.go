@@ -9,12 +9,13 @@ import (
 // selectSide evaluates what a statement's join needs of the messages of one side. It belongs to one goroutine.
 type selectSide struct {
 	*JoinedSide
-	reader *tableReader
-	counts *selectCounts
-	calc   *calculator
-	filter func() bool
-	time   func() *Value // nil: the log's time
-	keys   []func() *Value
+	reader  *tableReader
+	counts  *selectCounts
+	calc    *calculator
+	filter  func() bool
+	time    func() *Value // nil: the log's time
+	timeUse *use
+	keys    []func() *Value
 }
 
 // What a message can be to a statement's join, besides one with a time or one that is skipped.
@@ -28,11 +29,10 @@ func newSelectSideReader(s *joinSide, counts *selectCounts) *sideReader {
 	l := s.program.layouts[s.number]
 	side := &selectSide{JoinedSide: &s.program.Join.Sides[s.number], counts: counts}
 	side.reader = newTableReader(l, make([]Value, l.size()), counts.tables[s.number])
-	side.calc = newCalculator(side.reader.values, l.slot, counts.noteUnusable)
-	side.calc.rules = s.rules
+	side.calc = s.program.newCalculator(side.reader.values, l.slot, counts)
 	side.filter = side.calc.testIfAny(side.Filter)
 	if side.Time != nil {
-		side.time = side.calc.value(side.Time)
+		side.time, side.timeUse = side.calc.value(side.Time), counts.useOf(side.Time, 't')
 	}
 	for _, key := range side.Keys {
 		side.keys = append(side.keys, side.calc.value(key))
@@ -101,7 +101,10 @@ func (r *sideReader) readSelectTime(m *Message) error {
 		return nil
 	}
 	v := r.sql.time()
-	at, ok := instantOf(*v)
+	at, ok := r.rules.eventTime(v, false)
+	if !r.unwanted {
+		r.sql.timeUse.noteTime(r.sql.Time, v, ok)
+	}
 	r.timeMs = at.ms
 	switch {
 	case ok:

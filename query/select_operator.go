@@ -90,6 +90,7 @@ func (o *queryOperator) flushSelect(emit func(Row)) error {
 func (o *queryOperator) closeSelect() error {
 	a, c := o.groups, o.closed
 	o.worked = true
+	defer c.row.counts.restartRanks()
 	if !c.row.ranksRows() {
 		if c.row.read(a) {
 			c.single[0].Row = o.render(c.row.projection, o.rowOfNext())
@@ -182,5 +183,5 @@ func (o *queryOperator) Warnings() []string {
 	if o.sql == nil {
 		return nil
 	}
-	return o.sql.counts.warnings()
+	return append(o.sql.counts.warnings(), o.sql.counts.unusableWarnings()...)
 }

@@ -58,7 +58,7 @@ func newProjection(p *Program, calc *calculator) *projection {
 		o.columns = append(o.columns, column)
 	}
 	for _, k := range p.Order {
-		o.order = append(o.order, calc.value(k.Expr))
+		o.order = append(o.order, calc.sortKey(p, k.Expr))
 	}
 	return o
 }
@@ -235,8 +235,7 @@ type groupRow struct {
 
 func newGroupRow(p *Program, counts *selectCounts) *groupRow {
 	r := &groupRow{Program: p, counts: counts, values: make([]Value, len(p.Groups)+len(p.Aggregates)+2)}
-	r.calc = newCalculator(r.values, r.slot, counts.noteUnusable)
-	r.calc.rules = p.rules
+	r.calc = p.newCalculator(r.values, r.slot, counts)
 	r.having = r.calc.testIfAny(p.Having)
 	r.projection = newProjection(p, r.calc)
 	return r
@@ -266,6 +265,9 @@ func (r *groupRow) read(a *aggregation) bool {
 	}
 	for i := range r.Aggregates {
 		v, fits := a.result(cells, i)
+		if r.outranks(a, cells, i, &v) {
+			v = NullValue()
+		}
 		r.values[len(r.Groups)+i] = v
 		if !fits {
 			r.counts.noteUnusable(&Expr{Text: r.Aggregates[i].Text})

@@ -189,9 +189,7 @@ func (r *ranking) compare(a, b []Value) int {
 			}
 			return 1
 		default:
-			if order := compareSorted(v, w); order != 0 && k.Descending {
-				return -order
-			} else if order != 0 {
+			if order := k.compare(v, w); order != 0 {
 				return order
 			}
 		}

@@ -1,6 +1,9 @@
 package query
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // selectRow makes the rows that a statement groups or shows: it adds the lookups to a message or a pair, applies WHERE,
 // and computes what the groups need. It belongs to one goroutine.
@@ -17,6 +20,7 @@ type selectRow struct {
 	lookups  []lookupStep
 	where    func() bool   // may be nil
 	time     func() *Value // nil: the log's time
+	timeUse  *use
 	computed []func() *Value
 	output   *projection // nil if it is grouped
 	key      []byte
@@ -30,7 +34,9 @@ type selectRow struct {
 type groupInput struct {
 	value   *Value
 	expr    *Expr
-	measure *measure // that may have no use for it; nil if the group may keep a copy instead
+	measure *measure    // that may have no use for it; nil if the group may keep a copy instead
+	use     *use        // of that measure
+	ranks   *rankCounts // may be nil
 }
 
 type lookupStep struct {
@@ -40,8 +46,7 @@ type lookupStep struct {
 
 func newSelectRow(p *Program, tables []*LookupTable, counts *selectCounts) *selectRow {
 	r := &selectRow{Program: p, counts: counts, tables: tables, values: make([]Value, p.size())}
-	r.calc = newCalculator(r.values, p.slot, counts.noteUnusable)
-	r.calc.rules = p.rules
+	r.calc = p.newCalculator(r.values, p.slot, counts)
 	if p.Join == nil {
 		r.reader = newTableReader(p.layouts[0], r.values[:p.bases[1]], counts.tables[0])
 	} else {
@@ -57,7 +62,7 @@ func newSelectRow(p *Program, tables []*LookupTable, counts *selectCounts) *sele
 		r.where = r.calc.test(p.Where)
 	}
 	if p.WindowTime != nil {
-		r.time = r.calc.value(p.WindowTime)
+		r.time, r.timeUse = r.calc.value(p.WindowTime), counts.useOf(p.WindowTime, 't')
 	}
 	for _, e := range p.computed {
 		r.computed = append(r.computed, r.calc.value(e))
@@ -69,7 +74,9 @@ func newSelectRow(p *Program, tables []*LookupTable, counts *selectCounts) *sele
 		for j, arg := range call.Args {
 			in := groupInput{value: &r.values[p.arguments[i][j]], expr: arg}
 			if m := &p.query.measures[i]; !m.op.keepsValues() {
-				in.measure = m
+				in.measure, in.use = m, counts.useOf(arg, 'n')
+			} else if ranks := counts.ofMeasures[i]; j == len(call.Args)-1 && slices.Index(counts.ofMeasures, ranks) == i {
+				in.ranks = ranks
 			}
 			r.inputs = append(r.inputs, in)
 		}
@@ -156,15 +163,19 @@ func (r *selectRow) checkInputs() {
 	for i := range inputs {
 		in := &inputs[i]
 		switch v := in.value; {
+		case v.kind <= Null:
 		case in.measure != nil:
-			if v.kind > Null && !in.measure.accepts(v) {
+			if in.use.values++; !in.measure.accepts(v) {
+				in.use.refuse(in.expr, v, 'n')
 				r.counts.noteUnusable(in.expr)
 			}
 		case bytes+len(v.text) > copiedBytesMax:
 			*v = NullValue()
 			r.counts.noteUnusable(in.expr)
 		default:
-			bytes += len(v.text)
+			if bytes += len(v.text); in.ranks != nil {
+				in.ranks.note(v)
+			}
 		}
 	}
 	r.copiedBytes = bytes
@@ -191,7 +202,7 @@ func whyNoTimeIn(e *Expr, v *Value) error {
 	if v.kind <= Null && v.variant != notATime {
 		return fmt.Errorf("its time, %s, is missing or null", e.Text)
 	}
-	return fmt.Errorf("its time, %s, is not a timestamp, or is out of range", e.Text)
+	return fmt.Errorf("its time, %s, is unusable: %s", e.Text, explain(e, v.replaced(), 't'))
 }
 
 // newSelectEvaluator is newEvaluator for a Program's query.
@@ -221,12 +232,15 @@ func (e *evaluator) judgeRow(m *Message) verdict {
 		return matched
 	}
 	e.timeOf(m)
+	if e.sql.time != nil {
+		e.sql.timeUse.noteTime(e.sql.WindowTime, e.timeValue, e.timed)
+	}
 	if e.timed {
 		return matched
 	}
 	e.why = errNotATime
 	if e.sql.time != nil {
-		e.why = whyNoTimeIn(e.sql.WindowTime, e.sql.time())
+		e.why = whyNoTimeIn(e.sql.WindowTime, e.timeValue)
 	}
 	return skipped
 }

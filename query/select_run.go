@@ -255,6 +255,9 @@ func (r *selectRun) finish() (*Rows, error) {
 			return nil, err
 		}
 	}
+	if err := r.sql.counts.check(); err != nil {
+		return nil, err
+	}
 	found := &Rows{
 		Scanned: r.result.Scanned, Matched: r.result.Matched, Skipped: r.result.Skipped,
 		FirstSkipped: r.result.FirstSkipped, counts: r.sql.counts,
@@ -361,11 +364,7 @@ func (r *Rows) warn() {
 	if r.Skipped > 0 {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("skipped %s, %s", plural(r.Skipped, "message"), first.describe()))
 	}
-	unusable := r.counts.unusableByText()
-	for _, text := range sortedNames(unusable) {
-		r.Warnings = append(r.Warnings, fmt.Sprintf(
-			"%s has an unusable value in %s, which counts as null", text, plural(unusable[text], "row")))
-	}
+	r.Warnings = append(r.Warnings, r.counts.unusableWarnings()...)
 }
 
 func (r *Rows) warnOfTables(row *selectRow) {

@@ -17,9 +17,11 @@ type tableLayout struct {
 	format  Format
 	fields  *fieldSet
 	columns []named // the fields, called as the statement calls them
+	leaves  []*Expr // of the columns
 	metas   []string
 	places  map[string]int // of the fields, by their Expr.Name
 	bare    int            // the place of bareColumn, or -1
+	marked  map[int]Path   // by place, the paths that have subscripts; see subscriptMark
 
 	// What a join or a lookup stores of a message. It is sorted, so that a statement with the same columns in another
 	// order can use what is stored.
@@ -49,6 +51,8 @@ func newTableLayout(t *Table, n int, format Format, exprs, kept []*Expr) (*table
 			return nil, err
 		}
 		l.places[leaf.Name] = place
+		l.leaves = append(l.leaves, leaf)
+		l.markSubscripts(leaf, place)
 		l.columns = append(l.columns, named{place: place, name: leaf.Text})
 	}
 	l.bare = -1
@@ -115,7 +119,7 @@ type tableReader struct {
 // newTableReader returns a reader that fills values, which has the layout's size.
 func newTableReader(l *tableLayout, values []Value, counts *columnCounts) *tableReader {
 	return &tableReader{
-		tableLayout: l, decoder: l.format.NewDecoder(l.fields.paths), values: values, counts: counts,
+		tableLayout: l, decoder: l.newDecoder(), values: values, counts: counts,
 		stored: l.keptSlots(),
 	}
 }

@@ -2,6 +2,7 @@ package query
 
 import (
 	"errors"
+	"fmt"
 	"strconv"
 
 	"ayder/internal/jsonscan"
@@ -54,8 +55,15 @@ func (s Skip) AppendMember(b []byte, name string) []byte {
 // whyNoTime is the reason to skip a message without a usable time. tsField is a place in values, or negative for the
 // log's time.
 func whyNoTime(values []Value, tsField int) error {
-	if tsField >= 0 && values[tsField].kind <= Null && values[tsField].variant != notATime {
+	if tsField < 0 {
+		return errNotATime
+	}
+	v := values[tsField].replaced()
+	if v.kind <= Null && v.variant != notATime {
 		return errTimeMissing
+	}
+	if form := formOf(v); form != inMilliseconds {
+		return fmt.Errorf("the message's time, %s, %s; these are functions of SQL", example(v), form.advice("field"))
 	}
 	return errNotATime
 }

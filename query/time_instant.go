@@ -50,15 +50,26 @@ func instantOf(v Value) (t instant, ok bool) {
 }
 
 // asTime is the value of a field that is declared a time.
-func asTime(v Value) Value {
+func (r *rules) asTime(v Value) Value {
 	if v.kind <= Null || v.kind == Time {
 		return v
 	}
-	t, ok := instantOf(v)
-	if !ok {
-		return Value{kind: Null, variant: notATime}
+	t, ok := r.eventTime(&v, formOf(&v) == inDigits)
+	switch {
+	case ok:
+		return TimeAt(t.ms/1000, t.ms%1000*1e6+int64(t.ns))
+	case r.former(): // its text must not count towards any limit
+		v.text = nil
 	}
-	return TimeAt(t.ms/1000, t.ms%1000*1e6+int64(t.ns))
+	return Value{kind: Null, variant: notATime, nanos: int32(v.kind), bits: v.bits, text: v.text}
+}
+
+// replaced is what a field had that asTime has refused, for an example.
+func (v *Value) replaced() *Value {
+	if v.variant != notATime || (Kind(v.nanos) >= String && v.text == nil) {
+		return v
+	}
+	return &Value{kind: Kind(v.nanos), bits: v.bits, text: v.text}
 }
 
 // floorDiv is a/b rounded down, for b > 0.

@@ -2,6 +2,10 @@ package query
 
 import (
 	"bytes"
+	"cmp"
+	"regexp"
+	"strings"
+	"sync"
 	"time"
 )
 
@@ -184,4 +188,64 @@ func (v Value) sortable(b []byte) []byte {
 		at = time.Unix(last, 1e9-1)
 	}
 	return at.UTC().AppendFormat(b, "2006-01-02T15:04:05.000000000Z")
+}
+
+const clockBytesMax = len("15:04:05.999999999")
+
+// parseClock reads a time of day such as 8:00 or 08:00:00.000, as nanoseconds.
+func parseClock(text []byte) (nanos int64, ok bool) {
+	if len(text) < len("8:00") || len(text) > clockBytesMax || (text[1] != ':' && text[2] != ':') {
+		return 0, false
+	}
+	r := timeReader{left: text}
+	nanos = r.clock()
+	return nanos, r.done()
+}
+
+const (
+	monthNames   = "jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec"
+	weekdayNames = "mon|tue|wed|thu|fri|sat|sun"
+)
+
+var otherDate = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?i)^(?:` +
+		`\d\d?/\d\d?/\d\d(?:\d\d)?|\d\d?-\d\d?-\d{4}|\d\d?\.\d\d?\.\d{4}|\d{4}[-/](?:\d[-/]\d\d?|\d\d[-/]\d)|` +
+		`(?:(?:` + weekdayNames + `)[a-z]*,? )?` +
+		`(?:\d\d?[-/ ](?:` + monthNames + `)[a-z]*[-/ ]\d\d(?:\d\d)?|(?:` + monthNames + `)[a-z]*\.? +\d\d?,? [\d:]{4,8})` +
+		`)(?:$|[ T,:])`)
+})
+
+// isOtherDate reports whether text is a date in a spelling whose bytes are not in the order of time, such as
+// 15/03/2024 or Mar 15, 2024.
+func isOtherDate(text []byte) bool {
+	if len(text) < len("1/1/24") || len(text) > timeBytesMax {
+		return false
+	}
+	if text[0]-'0' <= 9 { // most text is ruled out without the regular expression
+		n := (&timeReader{left: text}).digits()
+		return n <= 4 && strings.IndexByte("/-. ", text[n]) >= 0 && otherDate().Match(text)
+	}
+	first := [...]byte{text[0] | 0x20, text[1] | 0x20, text[2] | 0x20}
+	return text[len(text)-1] < 'a' && strings.Contains(monthNames+"|"+weekdayNames, string(first[:])) &&
+		otherDate().Match(text)
+}
+
+// orderSpellings compares two texts that are not both times, for `<` and the like if ordered, and else for `=`. isTime
+// says that one of them is. ok is false where their bytes would give a wrong answer.
+func orderSpellings(a, b []byte, isTime, ordered bool) (order int, ok bool) {
+	if isTime {
+		return 1, !ordered && !(hasDigit(a) && hasDigit(b))
+	}
+	if s, ok := parseClock(a); ok {
+		if t, ok := parseClock(b); ok {
+			return cmp.Compare(s, t), true
+		}
+	}
+	return bytes.Compare(a, b), !ordered || !isOtherDate(b) || !isOtherDate(a)
+}
+
+// isPlainText reports whether text is compared by its bytes with all that is no time.
+func isPlainText(text []byte) bool {
+	_, isClock := parseClock(text)
+	return !isClock && !isOtherDate(text)
 }

@@ -40,6 +40,7 @@ const (
 	localTime   = 1 + iota // a Time without a zone
 	narrowFloat            // a Float that had 32 bits
 	notATime               // a Null in place of something else in a field that is declared a time
+	notFinite              // a Null in place of an infinity or NaN
 )
 
 // Value is one field of a message. The zero value is Missing.
@@ -80,7 +81,7 @@ func UintValue(u uint64) Value {
 // FloatValue is a number; those that JSON cannot say (NaN and the infinities) are null.
 func FloatValue(f float64) Value {
 	if math.IsNaN(f) || math.IsInf(f, 0) {
-		return NullValue()
+		return Value{kind: Null, variant: notFinite}
 	}
 	return Value{kind: Float, bits: math.Float64bits(f)}
 }
@@ -158,8 +159,9 @@ func (v Value) compare(w Value) (order int, ok bool) {
 	return 0, false
 }
 
-// Order is a total order: by nature first (null, truth values, numbers, times, durations, text, bytes, JSON text), then
-// as Compare does, but strings that are times by time. Numbers of the same value are the same.
+// Order is a total order, for groups and lists; see rules.prefers for that of SQL. It goes by nature first (null,
+// truth values, numbers, times, durations, text, bytes, JSON text), then as Compare does, but strings that are times by
+// time. Numbers of the same value are the same.
 func (v Value) Order(w Value) int {
 	if v.kind == String && w.kind == String {
 		return orderTexts(v.text, w.text)

@@ -52,7 +52,7 @@ type Plan struct {
 // NewPlan checks a definition by compiling it, which may take long. checkSchema refuses one that it may not name.
 func NewPlan(env *Env, d Definition, checkSchema func(*engine.Schema) error) (*Plan, error) {
 	p := &Plan{Definition: d}
-	if err := p.parse(); err != nil {
+	if err := p.parse(sql.Parse); err != nil {
 		return nil, err
 	}
 	for _, s := range p.Sources() {
@@ -84,7 +84,7 @@ func ReadPlan(text []byte) (*Plan, error) {
 	if err := json.Unmarshal(text, &p.Definition); err != nil {
 		return nil, problem.BadJSON.With("%v", err)
 	}
-	return p, p.parse()
+	return p, p.parse(sql.ParseStored)
 }
 
 // ReadNames returns what the text of a pipeline writes to, and the topics of its Reads, where those of patterns mean
@@ -96,7 +96,7 @@ func ReadNames(text []byte) (outputs, reads []string, ok bool) {
 	}
 	if p.SQL != "" {
 		reads = sql.Tables(p.SQL)
-	} else if p.parse() == nil {
+	} else if p.parse(sql.ParseStored) == nil {
 		for _, s := range p.Reads() {
 			reads = append(reads, s.Topic)
 		}
@@ -126,10 +126,10 @@ func (p *Plan) Discards(openWindows string, text []byte) bool {
 }
 
 // parse reads the query, join or statement.
-func (p *Plan) parse() (err error) {
+func (p *Plan) parse(statement parser) (err error) {
 	switch {
 	case p.SQL != "":
-		p.statement, err = parsePipeline(&p.Definition)
+		p.statement, err = parsePipeline(statement, &p.Definition)
 	case p.Query != nil:
 		p.query, err = query.ParseQuery(p.Query)
 	default:

@@ -22,18 +22,21 @@ type Statement struct {
 
 // ParseStatement may take long, so it is not for a loop. nowMs is the value of now().
 func ParseStatement(text string, params []json.RawMessage, nowMs int64) (*Statement, error) {
-	return parseAfter("", text, params, nowMs)
+	return parseAfter(sql.Parse, "", text, params, nowMs)
 }
 
+// parser is sql.Parse or sql.ParseStored.
+type parser func(text string, params []json.RawMessage, nowMs int64) (*sql.Statement, error)
+
 // parseAfter parses head+text. A bug fails the request, not the process, because parsing changes nothing.
-func parseAfter(head, text string, params []json.RawMessage, nowMs int64) (s *Statement, err error) {
+func parseAfter(parse parser, head, text string, params []json.RawMessage, nowMs int64) (s *Statement, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			s, err = nil, problem.Internal.With("bug: parsing the statement failed: %v", p)
 		}
 	}()
 	s = &Statement{Text: text, Params: params, shift: len(head)}
-	s.Statement, err = sql.Parse(head+text, params, nowMs)
+	s.Statement, err = parse(head+text, params, nowMs)
 	if e, ok := errors.AsType[*sql.Error](err); ok {
 		return nil, s.ErrorAt(e.Offset, problem.BadQuery.With("%s", e.Message))
 	}
@@ -70,14 +73,14 @@ func (s *Statement) Definition() Definition {
 }
 
 // parsePipeline reads the statement of a definition. A bare SELECT gets the checks and the meaning of a pipeline too.
-func parsePipeline(d *Definition) (*Statement, error) {
-	s, err := ParseStatement(d.SQL, d.Params, 0)
+func parsePipeline(parse parser, d *Definition) (*Statement, error) {
+	s, err := parseAfter(parse, "", d.SQL, d.Params, 0)
 	switch {
 	case err != nil:
 		return nil, err
 	case s.Kind == sql.Query:
 		head := `CREATE PIPELINE p INTO "` + strings.ReplaceAll(d.Into, `"`, `""`) + `" AS `
-		return parseAfter(head, d.SQL, d.Params, 0)
+		return parseAfter(parse, head, d.SQL, d.Params, 0)
 	case s.Kind != sql.CreatePipeline:
 		return nil, problem.BadQuery.With("sql must be a SELECT or a CREATE PIPELINE")
 	}

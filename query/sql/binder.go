@@ -3,6 +3,7 @@ package sql
 import (
 	"encoding/json"
 	"errors"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +19,7 @@ type binder struct {
 	usedParams map[int]query.Value // of those that are used
 	nowMs      int64
 	inPipeline bool
+	stored     bool // see ParseStored
 
 	syntax *selectSyntax
 	plan   *query.Select
@@ -35,6 +37,10 @@ type binder struct {
 	total      size // of the expressions that are in the plan
 	folded     int  // bytes that folding has read and made
 	listValues int
+
+	subscripted []*query.Expr   // the fields that have a number in brackets
+	numbered    map[string]bool // by a table and a field: whether its digits were a number in brackets, or a name
+	mixesDigits bool            // some field has had both
 }
 
 // facts are what the binder knows of an expression without walking it, which would take exponential time where
@@ -64,7 +70,7 @@ func newBinder(p *parser, params []json.RawMessage, nowMs int64) *binder {
 		reporter: p.reporter, nameOf: p.nameOf, params: params, nowMs: nowMs,
 		usedParams: make(map[int]query.Value), aliases: make(map[string][]int), shown: make(map[string]uint),
 		groups: make(map[int]int), aggregates: make(map[string]int),
-		facts: make(map[*query.Expr]facts), ids: make(map[string]int),
+		facts: make(map[*query.Expr]facts), ids: make(map[string]int), numbered: make(map[string]bool),
 	}
 }
 
@@ -110,6 +116,23 @@ func (b *binder) query(s *statementSyntax, st *Statement) {
 		if b.err == nil {
 			step()
 		}
+	}
+	for i := 0; b.mixesDigits && i < len(b.subscripted); i++ { // it is stored, and keeps the meaning that it had
+		b.subscripted[i].Subscripts = 0
+	}
+}
+
+// outdated is fail for what earlier releases have accepted.
+func (b *binder) outdated(at int, format string, args ...any) {
+	if !b.stored {
+		b.fail(at, format, args...)
+	}
+}
+
+// outdatedIf takes nil or a *query.ExprError.
+func (b *binder) outdatedIf(err error) {
+	if mistake, ok := errors.AsType[*query.ExprError](err); ok {
+		b.outdated(mistake.At, "%s", mistake.Message)
 	}
 }
 
@@ -225,6 +248,7 @@ func (b *binder) apply(n *node, op string, args ...*query.Expr) *query.Expr {
 	if b.err != nil {
 		return b.null(n.at)
 	}
+	b.outdatedIf(query.CheckComparedNumber(e))
 	bytes := 0
 	for _, arg := range args {
 		if !isConstant(arg) {
@@ -244,8 +268,16 @@ func (b *binder) apply(n *node, op string, args ...*query.Expr) *query.Expr {
 	if v, ok := query.Fold(e); ok {
 		return b.constant(n, v)
 	}
+	if v, err := query.FoldOutdated(e); err != nil {
+		b.outdatedIf(err)
+		return b.constant(n, v)
+	}
 	return e
 }
+
+// bareDate is arithmetic that is meant as a date.
+var bareDate = regexp.MustCompile(
+	`^(?:(?:19|20)\d\d[-/][01]?\d[-/][0-3]?\d|[0-3]?\d[-/][0-3]?\d[-/](?:19|20)\d\d)$`)
 
 // expr binds an expression.
 func (b *binder) expr(n *node, s scope) *query.Expr {
@@ -264,6 +296,11 @@ func (b *binder) expr(n *node, s scope) *query.Expr {
 	case starNode:
 		b.fail(n.at, "* can stand only by itself after SELECT, and in count(*)")
 		return b.null(n.at)
+	case "-", "/":
+		if text := b.textOf(n); len(text) <= len("2024-03-10") && bareDate.MatchString(text) {
+			b.outdated(n.at, "%s without quotes is arithmetic: write a date like '2024-03-10', or put spaces between "+
+				"the numbers", text)
+		}
 	case "in":
 		b.listValues += len(n.args) - 1
 		if b.listValues > query.ListValuesMax {
@@ -294,7 +331,9 @@ func (b *binder) tryCast(n *node, args []*query.Expr) *query.Expr {
 	if isConstant(args[0]) && query.CheckExpr(&query.Expr{Op: "cast", Args: args}) != nil {
 		args[0] = b.null(n.at)
 	}
-	return b.apply(n, "cast", args...)
+	e := b.apply(n, "cast", args...)
+	e.Tries = e.Op == "cast"
+	return e
 }
 
 func (b *binder) exprs(nodes []*node, s scope) []*query.Expr {

@@ -143,7 +143,12 @@ func (b *binder) column(n *node, s scope) *query.Expr {
 		}
 		return b.leaf(n, query.Expr{Op: query.OpMeta, Table: table, Name: first})
 	}
-	return b.leaf(n, query.Expr{Op: query.OpField, Table: table, Name: b.path(n, steps)})
+	path, subscripts := b.path(n, table, steps)
+	e := b.leaf(n, query.Expr{Op: query.OpField, Table: table, Name: path, Subscripts: subscripts})
+	if subscripts != 0 {
+		b.subscripted = append(b.subscripted, e)
+	}
+	return e
 }
 
 // windowBound binds window_start and window_end, or returns nil. They may also be fields, since pipelines write them.
@@ -224,38 +229,55 @@ func (b *binder) impliedTable(n *node) int {
 
 var pathEscapes = strings.NewReplacer(`\`, `\\`, `.`, `\.`)
 
-// path spells a field as query.ParsePath reads it.
-func (b *binder) path(n *node, steps []step) string {
+// path spells a field as query.ParsePath reads it, and returns its query.Expr.Subscripts.
+func (b *binder) path(n *node, table int, steps []step) (path string, subscripts uint32) {
 	if len(steps) > query.PathNamesMax {
 		b.fail(n.at, "this field has more than %d names", query.PathNamesMax)
-		return ""
+		return "", 0
 	}
 	names := make([]string, len(steps))
 	for i, s := range steps {
+		isNumber := false
 		if s.subscript != nil {
-			s.name = b.subscript(s.subscript)
+			s.name, isNumber = b.subscript(s.subscript)
+		}
+		if isNumber {
+			subscripts |= 1 << i
+		}
+		if i > 0 && strings.TrimFunc(s.name, isDigit) == "" {
+			b.noteDigits(n, strconv.Itoa(table)+" "+strings.Join(names[:i], "."), isNumber)
 		}
 		names[i] = pathEscapes.Replace(s.name)
 	}
-	path := strings.Join(names, ".")
+	path = strings.Join(names, ".")
 	if len(path) > query.NameBytesMax {
 		b.fail(n.at, "this field's name is longer than %d bytes", query.NameBytesMax)
 	}
-	return path
+	return path, subscripts
 }
 
-func (b *binder) subscript(n *node) string {
+// noteDigits refuses a[2] beside a['1'], which have the same path and would share a slot.
+func (b *binder) noteDigits(n *node, field string, isNumber bool) {
+	if was, known := b.numbered[field]; known && was != isNumber {
+		b.mixesDigits = true
+		b.outdated(n.at, "this field has both numbers and digits in quotes as subscripts: "+
+			"write all elements like [1], or all keys like ['1']")
+	}
+	b.numbered[field] = isNumber
+}
+
+func (b *binder) subscript(n *node) (name string, isNumber bool) {
 	switch v := b.value(n, "a subscript"); {
 	case v.Kind() == query.String && len(v.Text()) > 0:
-		return string(v.Text())
+		return string(v.Text()), false
 	case v.Kind() == query.Int && v.Int() > 0:
-		return strconv.FormatInt(v.Int()-1, 10)
+		return strconv.FormatInt(v.Int()-1, 10), true
 	case v.Kind() == query.Int && v.Int() == 0:
-		b.fail(n.at, "elements count from 1: write [1] for the first")
+		b.fail(n.at, "elements count from 1: write [1] for the first, or ['0'] for a key")
 	case v.Kind() == query.Int:
-		b.fail(n.at, "counting elements from the end is not supported")
+		b.fail(n.at, "counting elements from the end is not supported: write a key in quotes")
 	default:
 		b.fail(n.at, "a subscript must be the number of an element, or the name of a member")
 	}
-	return ""
+	return "", false
 }

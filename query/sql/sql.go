@@ -44,11 +44,23 @@ type Statement struct {
 // Parse reads one statement. params are the JSON values of $1, $2 and so on, and nowMs is the value of now(). It keeps
 // nothing of params. The error is an *Error.
 func Parse(text string, params []json.RawMessage, nowMs int64) (*Statement, error) {
+	return bind(text, params, nowMs, false)
+}
+
+// ParseStored is Parse for a pipeline that exists. It takes the constants and subscripts that 0.8.0 took, with the
+// meaning that they had there.
+func ParseStored(text string, params []json.RawMessage, nowMs int64) (*Statement, error) {
+	return bind(text, params, nowMs, true)
+}
+
+func bind(text string, params []json.RawMessage, nowMs int64, stored bool) (*Statement, error) {
 	p, syntax := read(text)
 	if p.err != nil {
 		return nil, p.err
 	}
-	statement := newBinder(p, params, nowMs).statement(syntax)
+	b := newBinder(p, params, nowMs)
+	b.stored = stored
+	statement := b.statement(syntax)
 	if p.err != nil {
 		return nil, p.err
 	}

@@ -1,0 +1,162 @@
+package query
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+// selectUses know what became of the values of a statement's operations. They are found by their expressions, so they
+// outlive the calculators, which an idle pipeline makes again.
+type selectUses struct {
+	uses  map[useKey]*use
+	ranks map[*Expr]*rankCounts
+
+	// The same, in the order in which they were compiled.
+	useList  []*use
+	rankList []*rankCounts
+}
+
+// useKey is an operation, or an expression in a role outside of one.
+type useKey struct {
+	expr *Expr
+	role byte // 0, or the letter of the type that it needs
+}
+
+// useOf may be called on nil, and then returns one that nobody looks at.
+func (s *selectUses) useOf(e *Expr, role byte) *use {
+	if s == nil {
+		return new(use)
+	}
+	u := s.uses[useKey{e, role}]
+	if u == nil {
+		if u = new(use); s.uses == nil {
+			s.uses = map[useKey]*use{}
+		}
+		s.uses[useKey{e, role}], s.useList = u, append(s.useList, u)
+	}
+	return u
+}
+
+func (s *selectUses) ranksOf(p *Program, e *Expr) *rankCounts {
+	c := s.ranks[e]
+	if c == nil {
+		isField := e.Op == OpField || (e.Op == OpGroup && p.Groups[e.Index].Expr.Op == OpField)
+		if c = (&rankCounts{expr: e, isField: isField}); s.ranks == nil {
+			s.ranks = map[*Expr]*rankCounts{}
+		}
+		s.ranks[e], s.rankList = c, append(s.rankList, c)
+	}
+	return c
+}
+
+// usesBytes is about what they hold.
+func (s *selectUses) usesBytes() int { return 128*len(s.useList) + 768*len(s.rankList) }
+
+// restartRanks is for when a pipeline has closed a window.
+func (s *selectUses) restartRanks() {
+	for _, c := range s.rankList {
+		c.restart()
+	}
+}
+
+// newCalculator is for the expressions of p. counts may be nil.
+func (p *Program) newCalculator(values []Value, slot func(leaf *Expr) int, counts *selectCounts) *calculator {
+	c := newCalculator(values, slot, func(*Expr) {})
+	if c.rules = p.rules; counts != nil {
+		c.unusable, c.uses = counts.noteUnusable, &counts.selectUses
+	}
+	return c
+}
+
+// sortKey compiles a term of ORDER BY.
+func (c *calculator) sortKey(p *Program, e *Expr) func() *Value {
+	value := c.value(e)
+	if e.Op == OpMeta && e.Name != MetaKey { // it has one type
+		return value
+	}
+	ranks := c.uses.ranksOf(p, e)
+	ranks.isSorted = true
+	return func() *Value {
+		v := value()
+		ranks.note(v)
+		return v
+	}
+}
+
+// outranks reports whether an aggregate of a query has found only unusable values in these cells, of which it shows v.
+// A pipeline cannot know what its other windows will have.
+func (r *groupRow) outranks(a *aggregation, cells []int32, measure int, v *Value) bool {
+	ranks := r.counts.ofMeasures[measure]
+	if ranks == nil || ranks.outranked == 0 || a.continuous {
+		return false
+	}
+	if s, ok := a.cells.columns[measure].collector.(*rankedValues); ok {
+		v = &s.winner(cells, &a.q.measures[measure]).rank
+	}
+	return classOf(v) < ranks.top
+}
+
+// check fails a query whose unusable values are more than odd ones among good ones. The error is an *ExprError.
+func (c *selectCounts) check() error {
+	for _, u := range c.allUses() {
+		if err := u.check(); err != nil {
+			return err
+		}
+	}
+	for _, ranks := range c.rankList {
+		if err := ranks.check(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// allUses adds those of the fields that are declared times.
+func (c *selectCounts) allUses() (all []*use) {
+	for _, t := range c.tables {
+		for _, column := range t.columns {
+			u := column.asTime
+			u.values = t.messages - column.missing - column.nulls
+			all = append(all, &u)
+		}
+	}
+	return slices.Concat(all, c.useList)
+}
+
+// unusableWarnings give the count of each expression with unusable values, and the reason for one of them.
+func (c *selectCounts) unusableWarnings() (list []string) {
+	reasons := map[string]string{}
+	for _, t := range c.tables {
+		for _, column := range t.columns {
+			if column.notFinite > 0 {
+				reasons[column.name] = "it is infinite, or not a number"
+			}
+		}
+	}
+	for _, u := range c.allUses() {
+		if u.refused > 0 {
+			reasons[u.blamed.Text] = cmp.Or(reasons[u.blamed.Text], u.reason)
+		} else if err := u.check(); err != nil {
+			list = append(list, fmt.Sprintf("%s may be misread: %s", u.blamed.Text, u.reason))
+		}
+	}
+	for _, ranks := range c.rankList {
+		if ranks.outranked > 0 {
+			reason, _ := ranks.reason()
+			reasons[ranks.expr.Text] = cmp.Or(reasons[ranks.expr.Text], reason)
+		}
+		if err := ranks.checkSpelling(true); err != nil {
+			list = append(list, err.Error())
+		}
+	}
+	unusable := c.unusableByText()
+	for _, text := range sortedNames(unusable) {
+		warning := fmt.Sprintf("%s has an unusable value in %s, which counts as null", text, plural(unusable[text], "row"))
+		if reasons[text] != "" {
+			warning += ": " + reasons[text]
+		}
+		list = append(list, warning)
+	}
+	return slices.Compact(list)
+}

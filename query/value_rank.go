@@ -1,0 +1,271 @@
+package query
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+
+	"ayder/internal/jsonscan"
+)
+
+// rankClass is a set of values that have an order among themselves. Where min, max, arg_min, arg_max or ORDER BY meet
+// several classes, they go by the highest, and the values of the others are unusable.
+type rankClass uint8
+
+const (
+	noClass rankClass = iota
+	objectClass
+	arrayClass
+	boolClass
+	textClass
+	intervalClass
+	timeClass // also text that is one
+	numberClass
+)
+
+// classLetters has each class as in argumentTypes.
+var classLetters = [...]byte{
+	objectClass: 'o', arrayClass: 'j', boolClass: 'b', textClass: 's', intervalClass: 'd', timeClass: 't', numberClass: 'n',
+}
+
+var classesOfKinds = [...]rankClass{
+	Bool: boolClass, Int: numberClass, Uint: numberClass, Float: numberClass, Decimal: numberClass, Time: timeClass,
+	String: textClass, Bytes: textClass, JSON: objectClass, Duration: intervalClass,
+}
+
+func classOf(v *Value) rankClass {
+	class, _ := classify(v)
+	return class
+}
+
+// classify also returns the time of a value of timeClass.
+func classify(v *Value) (rankClass, Value) {
+	if v.kind == String {
+		if t, ok := parseTime(v.text); ok {
+			return timeClass, t
+		}
+	} else if v.isArray() {
+		return arrayClass, Value{}
+	}
+	return classesOfKinds[v.kind], *v
+}
+
+// prefers is positive if v wins over w, of which neither is null. sign is 1 if the larger wins, and -1 if the smaller.
+func (r *rules) prefers(sign int, v, w *Value) int {
+	switch {
+	case v.kind == Int && w.kind == Int:
+		return sign * cmp.Compare(v.Int(), w.Int())
+	case v.isNumber() && w.isNumber():
+		return sign * compareNumbers(*v, *w)
+	case v.kind == Time && w.kind == Time:
+		return sign * cmp.Or(cmp.Compare(v.Int(), w.Int()), cmp.Compare(v.nanos, w.nanos))
+	case r.former():
+		return sign * v.Order(*w)
+	}
+	class, s := classify(v)
+	other, t := classify(w)
+	switch {
+	case class != other:
+		return cmp.Compare(class, other)
+	case class == textClass:
+		return sign * orderWords(v.text, w.text)
+	case v.kind == JSON:
+		return sign * orderJSON(v.text, w.text)
+	}
+	order, _ := s.compare(t)
+	if order == 0 { // two spellings of one time
+		order = bytes.Compare(v.text, w.text)
+	}
+	return sign * order
+}
+
+// compare is negative if v comes before w, of which neither is null.
+func (k *SortKey) compare(v, w *Value) int {
+	if k.Descending {
+		return -k.rules.prefers(1, v, w)
+	}
+	return -k.rules.prefers(-1, v, w)
+}
+
+// orderWords goes by bytes, except that a time of day such as 8:00 stands where 08:00 would.
+func orderWords(a, b []byte) int {
+	var bufs [2][clockBytesMax + 1]byte
+	padded := func(text, buf []byte) []byte {
+		if len(text) > 1 && text[1] == ':' {
+			if _, ok := parseClock(text); ok {
+				return append(append(buf, '0'), text...)
+			}
+		}
+		return text
+	}
+	if order := bytes.Compare(padded(a, bufs[0][:0]), padded(b, bufs[1][:0])); order != 0 {
+		return order
+	}
+	return cmp.Compare(len(a), len(b))
+}
+
+// orderJSON compares two arrays or objects by their first elements or members that differ. One that ends there is less,
+// and null is above everything, as in DuckDB. It reads no further than that.
+func orderJSON(a, b []byte) int {
+	const places = `]},:ft0"[{n` // of tokens, by their first bytes; 0 stands for numbers
+	place := func(c byte) int {
+		if c == '-' || c-'0' <= 9 {
+			c = '0'
+		}
+		return bytes.IndexByte([]byte(places), c)
+	}
+	var scan jsonscan.Scanner
+	for i, j := 0, 0; ; {
+		if i, j = jsonscan.SkipSpace(a, i), jsonscan.SkipSpace(b, j); i >= len(a) || j >= len(b) {
+			return 0
+		}
+		if order := cmp.Compare(place(a[i]), place(b[j])); order != 0 {
+			return order
+		}
+		if bytes.IndexByte([]byte("[]{},:"), a[i]) >= 0 {
+			i, j = i+1, j+1
+			continue
+		}
+		endA, endB := scan.Skip(a, i), scan.Skip(b, j)
+		v, w := scalarValue(a[i:endA]), scalarValue(b[j:endB])
+		order, ok := v.compare(w)
+		if !ok { // null, or a number that is too large
+			order = v.Order(w)
+		}
+		if order != 0 {
+			return order
+		}
+		i, j = endA, endB
+	}
+}
+
+// rankCounts count the values that one expression gives to be ranked.
+type rankCounts struct {
+	expr     *Expr
+	isField  bool // else the statement has made its text, and means text
+	isSorted bool // by ORDER BY, which shows the values
+
+	top       rankClass
+	leading   int // values of that class
+	outranked int
+
+	all      [numberClass + 1]int
+	examples [numberClass + 1]Value
+
+	// Of the texts:
+	numerals, withDigits, otherDates int
+	numeral, withDigit, otherDate    Value
+	wholeDigits                      int  // of the first numeral
+	misordered                       bool // numerals differ in that, or have a sign
+}
+
+func (c *rankCounts) note(v *Value) {
+	class := classesOfKinds[v.kind]
+	if v.kind == String || v.kind == JSON {
+		class = classOf(v)
+	}
+	switch {
+	case class == noClass:
+		return
+	case class == c.top:
+		c.leading++
+	case class < c.top:
+		c.outranked++
+	default:
+		c.outranked += c.leading
+		c.top, c.leading = class, 1
+	}
+	noteExample(&c.all[class], &c.examples[class], v)
+	if class == textClass && v.kind == String {
+		c.noteText(v)
+	}
+}
+
+// noteExample counts v, and keeps the beginning of the first.
+func noteExample(count *int, first, v *Value) {
+	if *count++; *count > 1 {
+		return
+	}
+	*first = *v
+	first.text = bytes.Clone(v.text[:min(len(v.text), timeBytesMax)])
+	if v.kind == Decimal && len(v.text) > timeBytesMax {
+		*first = FloatValue(v.Float())
+	}
+}
+
+func (c *rankCounts) noteText(v *Value) {
+	switch {
+	case len(v.text) > timeBytesMax:
+		return
+	case numeral(v.text):
+		noteExample(&c.numerals, &c.numeral, v)
+		digits := (&timeReader{left: v.text}).digits()
+		c.wholeDigits = cmp.Or(c.wholeDigits, digits)
+		c.misordered = c.misordered || digits != c.wholeDigits || digits == 0
+	case isOtherDate(v.text):
+		noteExample(&c.otherDates, &c.otherDate, v)
+	}
+	if c.top >= timeClass && hasDigit(v.text) {
+		noteExample(&c.withDigits, &c.withDigit, v)
+	}
+}
+
+// restart lets another class lead, so that one stray number does not count against a pipeline's text for ever.
+func (c *rankCounts) restart() { c.top, c.leading = noClass, 0 }
+
+// reason is for the values that were outranked, of which it also returns how many lack only a conversion.
+func (c *rankCounts) reason() (text string, convertible int) {
+	top, next := c.classes()
+	switch {
+	case top == numberClass && c.numerals > 0:
+		return explain(c.expr, &c.numeral, 'n'), c.numerals
+	case top == numberClass && next == timeClass:
+		return fmt.Sprintf("%s is a time among numbers: write CAST(%s AS TIMESTAMP)",
+			example(&c.examples[next]), c.expr.Text), c.all[next]
+	case top == timeClass && c.otherDates > 0:
+		return explain(c.expr, &c.otherDate, 't'), max(c.otherDates, c.withDigits)
+	case top == timeClass && c.withDigits > 0:
+		return explain(c.expr, &c.withDigit, 't'), c.withDigits
+	}
+	return fmt.Sprintf("%s cannot be ranked with %s", example(&c.examples[next]), example(&c.examples[top])), 0
+}
+
+// classes are the highest two that have had values.
+func (c *rankCounts) classes() (top, next rankClass) {
+	for class, n := range c.all {
+		if n > 0 {
+			top, next = rankClass(class), top
+		}
+	}
+	return top, next
+}
+
+// check returns an *ExprError if the ranks are wrong for more than a few odd values.
+func (c *rankCounts) check() error {
+	name, all := c.expr.Text, c.outranked+c.leading
+	if c.outranked == 0 {
+		return c.checkSpelling(!c.isSorted)
+	}
+	switch reason, convertible := c.reason(); {
+	case areMany(convertible, all):
+		return exprError(c.expr, "%d of %d values of %s are unusable: %s", c.outranked, all, name, reason)
+	case c.outranked > oddValuesMax && c.leading < all/oddValuesMax: // it is the highest class that is odd
+		return exprError(c.expr, "%d of %d values of %s are unusable: %s; to rank them all as text, write '_' || %[3]s, "+
+			"and to leave the others out, TRY_CAST(%[3]s AS type)", c.outranked, all, name, reason)
+	}
+	return c.checkSpelling(!c.isSorted)
+}
+
+// checkSpelling finds a field of dates, or of numbers too, in text whose bytes have another order.
+func (c *rankCounts) checkSpelling(numbers bool) error {
+	top, _ := c.classes()
+	switch half := c.all[textClass] / 2; {
+	case !c.isField || top != textClass:
+	case c.otherDates > half:
+		return exprError(c.expr, "%s would be ranked by its bytes: %s", c.expr.Text, explain(c.expr, &c.otherDate, 't'))
+	case c.numerals > half && c.misordered && numbers:
+		return exprError(c.expr, "%s has numbers in quotes, such as %s, and as text \"9\" is above \"10\": "+
+			"write CAST(%[1]s AS DOUBLE), or CAST(%[1]s AS VARCHAR) if it is text", c.expr.Text, example(&c.numeral))
+	}
+	return nil
+}
