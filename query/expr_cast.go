@@ -9,6 +9,8 @@ import (
 // castFunc converts a value that is not NULL. It may return unfit.
 type castFunc func(c *calculator, v *Value) Value
 
+const textTypes = "varchar,text,string,char"
+
 // castTypes has the types by all their names. That of decimals is nil, since it depends on precision and scale.
 var castTypes = func() map[string]castFunc {
 	hugest := strings.Repeat("9", exactDigitsMax)
@@ -27,7 +29,7 @@ var castTypes = func() map[string]castFunc {
 		"double,double precision,float8": castToDouble,
 		"float,real,float4":              castToFloat,
 		"decimal,numeric":                nil,
-		"varchar,text,string,char":       castToText,
+		textTypes:                        castToText,
 		"date":                           castToDate,
 		"time":                           castToClock,
 		"interval":                       castToInterval,

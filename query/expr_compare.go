@@ -4,20 +4,23 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
+	"strings"
 )
 
 // comparand is an operand of a comparison.
 type comparand struct {
 	operand
-	constant bool
-	quoted   Value // what else a text constant can be: see readQuoted
-	isMarker bool  // it is a text constant such as 'n/a', which no number or time is a spelling of
-	expr     *Expr
+	constant     bool
+	quoted       Value // what else a text constant can be: see readQuoted
+	isMarker     bool  // it is a text constant such as 'n/a', which no number or time is a spelling of
+	isCastToText bool  // so it is meant to be compared by its bytes
+	expr         *Expr
 }
 
 func (c *calculator) comparand(e *Expr) *comparand {
 	isMarker := e.Value.kind == String && !hasDigit(e.Value.text)
-	return &comparand{c.operand(e), e.Op == OpConstant, readQuoted(e.Value), isMarker, e}
+	isCast := e.Op == "cast" && slices.Contains(strings.Split(textTypes, ","), string(e.Args[1].Value.text))
+	return &comparand{c.operand(e), e.Op == OpConstant, readQuoted(e.Value), isMarker, isCast, e}
 }
 
 func (c *calculator) comparands(list []*Expr) []*comparand {
@@ -60,7 +63,7 @@ func (c *calculator) compare(a *comparand, v *Value, b *comparand, w *Value, ord
 			return s.compare(t)
 		case !c.spend(min(len(v.text), len(w.text))):
 			return 0, false
-		case c.rules.former():
+		case c.rules.former(), a.isCastToText || b.isCastToText:
 			return bytes.Compare(v.text, w.text), true
 		}
 		return orderSpellings(v.text, w.text, first || second, ordered)

@@ -107,7 +107,7 @@ func orderWords(a, b []byte) int {
 // orderJSON compares two arrays or objects by their first elements or members that differ. One that ends there is less,
 // and null is above everything, as in DuckDB. It reads no further than that.
 func orderJSON(a, b []byte) int {
-	const places = `]},:ft0"[{n` // of tokens, by their first bytes; 0 stands for numbers
+	const places = `]},:0ft"[{n` // of tokens, by their first bytes; 0 stands for numbers
 	place := func(c byte) int {
 		if c == '-' || c-'0' <= 9 {
 			c = '0'
@@ -250,8 +250,12 @@ func (c *rankCounts) check() error {
 	case areMany(convertible, all):
 		return exprError(c.expr, "%d of %d values of %s are unusable: %s", c.outranked, all, name, reason)
 	case c.outranked > oddValuesMax && c.leading < all/oddValuesMax: // it is the highest class that is odd
-		return exprError(c.expr, "%d of %d values of %s are unusable: %s; to rank them all as text, write '_' || %[3]s, "+
-			"and to leave the others out, TRY_CAST(%[3]s AS type)", c.outranked, all, name, reason)
+		asText := "CAST(" + name + " AS VARCHAR)"
+		if c.top == timeClass { // which would still be times
+			asText = "'_' || " + name
+		}
+		return exprError(c.expr, "%d of %d values of %s are unusable: %s; write %s to rank them all as text, "+
+			"or TRY_CAST to leave the others out", c.outranked, all, name, reason, asText)
 	}
 	return c.checkSpelling(!c.isSorted)
 }

@@ -136,6 +136,7 @@ func TestTimesAreNotMisread(t *testing.T) {
 		{"SELECT id FROM t WHERE v >= '2024-03-01'", `"15/03/2024"`, "error: …strptime(v, format)"},
 		{"SELECT id FROM t WHERE v >= '01/03/2024'", `"15/02/2024"`, "error: …strptime(v, format)"},
 		{"SELECT id FROM t WHERE v >= '2024-3-1'", `"2024-03-15"`, "error: …'2024-3-1' is not a time…"},
+		{"SELECT id FROM t WHERE v::VARCHAR >= '2024-03'", `"2024-03-15"`, `{"id":0}|`},
 		{"SELECT id FROM t WHERE v <> ''", `"2024-03-15";""`, `{"id":0}|`},
 		{"SELECT max(v) FROM t", `"Mar 15, 2024";"Apr 1, 2024"`, "error: v would be ranked by its bytes…"},
 		{"SELECT v FROM t GROUP BY v ORDER BY v", `"15.03.2024"`, "error: v would be ranked by its bytes…"},

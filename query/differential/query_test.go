@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/big"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -384,9 +385,12 @@ func (s *sampleQuery) sqlMeasure(op, field string) []string {
 		"sum(" + real(value+"-CAST("+value+"/4294967296.0 AS INTEGER)*4294967296.0") + ")",
 		"count(" + only(2, "1") + ")",
 	}
-	for rank := 1; rank <= 4; rank++ {
+	for rank := 1; rank <= 3; rank++ {
 		list = append(list, best+"("+only(rank, value)+")")
 	}
+	// The few arrays of sampleValue are ordered by their elements as they are by their lengths.
+	list = append(list, fmt.Sprintf("coalesce(substr(%[1]s(CASE %[2]s WHEN 'array' THEN char(64+length(%[3]s))||%[3]s END),2),"+
+		"%[1]s(CASE %[2]s WHEN 'object' THEN %[3]s END))", best, kind, value))
 	return append(list, "coalesce(sum("+real("CAST("+value+"/4294967296.0 AS INTEGER)")+"),0)")
 }
 
@@ -397,11 +401,7 @@ func measureOf(op string, c []any) string {
 	case "count":
 		return fmt.Sprint(c[0])
 	case "min", "max":
-		ranks := []int{1, 2, 3, 4}
-		if op == "max" {
-			slices.Reverse(ranks)
-		}
-		for _, rank := range ranks {
+		for _, rank := range []int{2, 3, 1, 4} { // the first type that occurs
 			if v := c[4+rank]; v != nil {
 				return sqlText([]any{
 					nil, map[any]any{int64(0): "false", int64(1): "true"}[v], "number", "text", "object",
@@ -513,8 +513,11 @@ func (o *oracle) rows(statement string) [][]any {
 	return rowsOf(o.t, o.tx, statement)
 }
 
+// unusableField is the error where the few values that a field has are all of another type.
+var unusableField = regexp.MustCompile(`^no value of \S+ is usable`)
+
 func TestQueriesAreThoseOfSQLite(t *testing.T) {
-	rowCount, groupCount := 0, 0
+	var rowCount, groupCount, cases, refused int
 	eachCase(t, func(t testing.TB, rng *rand.Rand, tx *sql.Tx) {
 		all := sampleMessages(rng)
 		o := newOracle(t, tx, all)
@@ -525,7 +528,10 @@ func TestQueriesAreThoseOfSQLite(t *testing.T) {
 			wantAggregates = s.aggregates(o)
 		}
 		result, err := s.run(t, all)
-		if err != nil {
+		if cases++; err != nil && unusableField.MatchString(err.Error()) {
+			refused++
+			return
+		} else if err != nil {
 			t.Errorf("%s\n%v", s.request, err)
 			return
 		}
@@ -543,7 +549,10 @@ func TestQueriesAreThoseOfSQLite(t *testing.T) {
 			t.Logf("%s", all[i].Value)
 		}
 	})
-	t.Logf("%d rows, %d groups", rowCount, groupCount)
+	t.Logf("%d rows, %d groups; %d of %d queries are refused", rowCount, groupCount, refused, cases)
+	if refused > 3+cases/10 {
+		t.Error("that is too many")
+	}
 }
 
 func (s *sampleQuery) run(t testing.TB, all []query.Message) (*query.Result, error) {

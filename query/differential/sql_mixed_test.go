@@ -44,7 +44,7 @@ func TestValuesOfMixedTypes(t *testing.T) {
 		{"v / 0", "- - - - - - - - - -", 6},
 		{"sqrt(2.5 - v)", "- 0 - - - - - - - -", 7},
 		{"v > 3", "true false - - - - - - - -", 6},
-		{"v = '7'", "true false true false - - - false - -", 3},
+		{"v = '7'", "true false true false - - - - - -", 4},
 		{"v IN (7, 8)", "true false - - - - - - - -", 6},
 		{"v BETWEEN 1 AND 3", "false true - - - - - - - -", 6},
 		{"NOT v", "- - - - false - - - - -", 7},
@@ -65,7 +65,8 @@ func TestValuesOfMixedTypes(t *testing.T) {
 		{"SELECT avg(v) AS c FROM t", "4.75", 6},
 		{"SELECT approx_quantile(v, 1) AS c FROM t", "7", 6},
 		{"SELECT count(*) AS c FROM t GROUP BY v ORDER BY c DESC", "2 1 1 1 1 1 1 1 1", 0},
-		{"SELECT id AS c FROM t ORDER BY v, id", "4 1 0 7 2 3 5 6 8 9", 0},
+		{"SELECT id AS c FROM t ORDER BY v, id", "1 0 7 2 3 4 5 6 8 9", 6},
+		{"SELECT max(v) AS c FROM t", "7", 6},
 	} {
 		text := c.statement
 		if !strings.HasPrefix(text, "SELECT") {

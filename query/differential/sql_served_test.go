@@ -5,6 +5,7 @@ package differential
 // A sample of the random statements goes through a real server, as queries and as pipelines.
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/url"
@@ -141,9 +142,10 @@ func TestServedPipelinesAreTheirQueries(t *testing.T) {
 		}
 		defer server.MustDo(t, "POST", "/broker/sql", "DROP PIPELINE "+name)
 		least, _, err := data.query(s.perWindows, s.params)
-		testkit.Must(t, err)
-		most, err := server.send(s.perWindows, s.params)
-		testkit.Must(t, err)
+		most, served := server.send(s.perWindows, s.params)
+		if err = cmp.Or(err, served); err != nil {
+			return 0, err.Error()
+		}
 		return len(least), server.awaitRows(name, s, s.readRows(least), s.readRows(most))
 	}
 	r.run(t)

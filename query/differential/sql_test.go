@@ -25,6 +25,9 @@ const (
 	failuresShown        = 10
 )
 
+// refusedText has the errors for a field of text: the maximum of numerals, and a CAST that fails for all its values.
+var refusedText = regexp.MustCompile(`has numbers in quotes|is usable: .* cannot be converted`)
+
 // trial is a run of statements.
 type trial struct {
 	count        uint64
@@ -33,6 +36,7 @@ type trial struct {
 	check        func(*statement) (rows int, problem string) // rows is negative if the statement is left out
 
 	checked, withRows, rows int
+	refused                 int            // see refusedText
 	uses                    map[string]int // of statements with rows
 }
 
@@ -52,6 +56,10 @@ func (r *trial) run(t *testing.T) {
 		left--
 		s := newStatement(rand.New(rand.NewPCG(seed, 2)), data)
 		rows, problem := r.check(s)
+		if refusedText.MatchString(problem) {
+			rows, problem = -1, ""
+			r.refused++
+		}
 		if problem != "" {
 			t.Errorf("AYDER_SQL_SEED=%d AYDER_SQL_STATEMENTS=1\n%s\nparams %s\n%s",
 				seed, s.texts[ayder], s.params, problem)
@@ -62,7 +70,10 @@ func (r *trial) run(t *testing.T) {
 		}
 		r.note(s, rows)
 	}
-	t.Logf("%d statements, of which %d have %d rows", r.checked, r.withRows, r.rows)
+	t.Logf("%d statements, of which %d have %d rows; %d more are refused", r.checked, r.withRows, r.rows, r.refused)
+	if r.isWhole() && r.refused > 3+r.checked/50 {
+		t.Error("too many are refused")
+	}
 	if r.isWhole() && r.withRows < r.checked/2 {
 		t.Error("most statements have no rows")
 	}
