@@ -99,7 +99,8 @@ func (c *calculator) noteMisfit(u *use, blamed *Expr, a *comparand, v *Value, b 
 		a, v = b, w
 	}
 	first := u.reason
-	if u.refuse(a.expr, v, want); u.reason != first {
+	u.refuse(a.expr, v, want)
+	if u.reason != first {
 		u.blamed = blamed
 	}
 }
@@ -133,7 +134,9 @@ func comparison(less, equal, greater truth) *function {
 
 // compareOperands has shortcuts for the usual filters, in which b is a constant.
 func (c *calculator) compareOperands(a, b *comparand, results [3]truth, e *Expr) func() truth {
-	u, blamed, onlyEquality := c.uses.useOf(e, 0), culprit(e), results[0] == results[2]
+	u := c.uses.useOf(e, 0)
+	blamed := culprit(e)
+	onlyEquality := results[0] == results[2]
 	general := func(v, w *Value) truth {
 		if v.kind <= Null || w.kind <= Null {
 			u.values--
@@ -218,7 +221,9 @@ func compileNullIf(c *calculator, e *Expr) func() *Value {
 // extremeOf compiles greatest (1) or least (-1), which ignore NULL.
 func extremeOf(sign int) func(*calculator, *Expr) func() *Value {
 	return func(c *calculator, e *Expr) func() *Value {
-		operands, blamed, u := c.comparands(e.Args), culprit(e), c.uses.useOf(e, 0)
+		operands := c.comparands(e.Args)
+		blamed := culprit(e)
+		u := c.uses.useOf(e, 0)
 		return func() *Value {
 			best, owner := &nullResult, operands[0]
 			for _, o := range operands {

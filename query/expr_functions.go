@@ -215,13 +215,15 @@ func (c *calculator) call(e *Expr) func() *Value {
 
 // noteFailure is for a function that has no result. Only that of a conversion says that its argument does not fit.
 func (u *use) noteFailure(e *Expr, args []Value, toTime bool) {
-	switch v := &args[0]; {
+	v := &args[0]
+	switch {
 	case e.Op == "strptime":
 		u.refuseFor(e, v, "does not have the format "+shownConstant(e.Args[1]))
 	case e.Op != "cast":
 	case toTime:
 		first := u.reason
-		if u.refuse(e.Args[0], v, 't'); u.reason != first {
+		u.refuse(e.Args[0], v, 't')
+		if u.reason != first {
 			u.blamed = e
 		}
 	default:

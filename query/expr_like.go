@@ -38,7 +38,8 @@ func (c *calculator) likeParts(e *Expr) func() truth {
 		if v.kind <= Null {
 			return isUnknown
 		}
-		switch u.values++; {
+		u.values++
+		switch {
 		case !v.isText():
 			c.reject(u, e.Args[0], v, 's')
 		case c.spend(len(v.text)):

@@ -148,7 +148,9 @@ func epochIn(perSecond int64) evalFunc {
 		if v.kind == Missing {
 			return unfit
 		}
-		seconds, scale, rest := IntValue(v.Int()), IntValue(perSecond), IntValue(int64(v.nanos)/(1e9/perSecond))
+		seconds := IntValue(v.Int())
+		scale := IntValue(perSecond)
+		rest := IntValue(int64(v.nanos) / (1e9 / perSecond))
 		whole := c.calculate('*', &seconds, &scale)
 		return c.calculate('+', &whole, &rest)
 	}

@@ -14,6 +14,7 @@ type FieldCounts []fieldCount
 type fieldCount struct {
 	named
 	expr     *Expr       // its name, for errors
+	compared bool        // by the filter
 	summed   bool        // by sum or avg
 	ranks    *rankCounts // of min and max; may be nil
 	operands mix         // that the filter compares it with
@@ -41,12 +42,15 @@ func (m *mix) add(v *Value) {
 	}
 }
 
+func (m mix) onlyNumbers() bool { return m.strings == 0 && m.numbers > 0 }
+func (m mix) onlyStrings() bool { return m.numbers == 0 && m.strings > 0 }
+
 // clashes is how many of m meet only the other type among others.
 func (m mix) clashes(others mix) int {
 	switch {
-	case others.strings == 0 && others.numbers > 0:
+	case others.onlyNumbers():
 		return m.strings
-	case others.numbers == 0 && others.strings > 0:
+	case others.onlyStrings():
 		return m.numbers
 	}
 	return 0
@@ -89,7 +93,7 @@ func (counts FieldCounts) noteOperands(filter []condition) {
 			continue
 		}
 		field := counts.at(c.place)
-		field.declared = field.declared || c.isTime
+		field.compared, field.declared = true, field.declared || c.isTime
 		for _, w := range append([]constant{c.value}, c.items...) {
 			isText := w.value.kind == String && c.op != opContains
 			field.timed = field.timed || (isText && w.isTime)
@@ -152,19 +156,20 @@ func (c *fieldCount) fits(v *Value, matched bool) bool {
 		return false
 	case v.kind == Null:
 		return v.variant != notFinite
-	case c.windowed:
+	case c.windowed && !v.isPlainlyMs():
 		_, ok := (*rules)(nil).eventTime(v, c.dated)
 		c.asTime.noteTime(c.expr, v, ok)
-	case c.declared:
+	case c.windowed, c.declared:
 		c.asTime.values++
 	}
-	fits := c.fitsFilter(v)
+	fits := !c.compared || c.fitsFilter(v)
 	if matched && c.ranks != nil {
 		c.ranks.note(v)
 		fits = fits && (v.kind != String || !numeral(v.text)) // "9" is above "10"
 	}
 	if matched && c.summed {
-		if c.measured.values++; !v.summable() {
+		c.measured.values++
+		if !v.summable() {
 			c.measured.refuse(c.expr, v, 'n')
 			return false
 		}
@@ -174,7 +179,8 @@ func (c *fieldCount) fits(v *Value, matched bool) bool {
 
 func (c *fieldCount) fitsFilter(v *Value) bool {
 	u := &c.filtered
-	switch u.values++; {
+	u.values++
+	switch {
 	case c.timed && c.mistimed(v):
 		u.refuse(c.expr, v, 't')
 	case c.notTime != nil && c.misreadsOperand(v):
@@ -209,9 +215,10 @@ func (counts FieldCounts) check() error {
 
 // miscompares reports whether v meets only the other type. Beside a bound, a test for a marker like "n/a" is no excuse.
 func (c *fieldCount) miscompares(v *Value) bool {
-	var one mix
-	one.add(v)
-	return one.clashes(c.operands) > 0 || (one.clashes(c.bounds) > 0 && (v.kind != String || numeral(v.text)))
+	if v.kind == String {
+		return c.operands.onlyNumbers() || (c.bounds.onlyNumbers() && numeral(v.text))
+	}
+	return (c.operands.onlyStrings() || c.bounds.onlyStrings()) && v.isNumber()
 }
 
 // mistimed reports whether v is compared with a time, but is none, like 15/03/2026 or Unix seconds. A marker without a

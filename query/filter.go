@@ -237,7 +237,7 @@ func (m *matcher) compares(c *condition, v Value) bool {
 	if c.ignoreCase {
 		v = m.inCaseOf(c, v)
 	}
-	if c.part == partField && !m.rules.former() {
+	if c.mayMisread(&v) && !m.rules.former() {
 		if holds, decided := c.comparesTimes(&v); decided {
 			return holds
 		}
@@ -252,6 +252,12 @@ func (m *matcher) compares(c *condition, v Value) bool {
 	}
 	order, ok := c.compare(v, &c.value)
 	return ok && c.op.accepts(order)
+}
+
+// mayMisread rules out most values at once.
+func (c *condition) mayMisread(v *Value) bool {
+	return c.part == partField && (c.isTime || v.kind == Time ||
+		(v.kind == String && (c.value.isTime || !c.value.isPlain || c.hasClocks || mayBeTime(v.text))))
 }
 
 // comparesTimes decides where compare would misread a time: in another unit, beside text that is none, or of day.

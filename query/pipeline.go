@@ -57,7 +57,8 @@ func (q *Query) Operator() (Operator, error) {
 // MemoryBytes implements Operator.
 func (o *queryOperator) MemoryBytes() int {
 	n := operatorBaseBytes + len(o.values)*operatorPathBytes + cap(o.row) + cap(o.key)
-	if n += o.counted.memoryBytes(); o.sql != nil {
+	n += o.counted.memoryBytes()
+	if o.sql != nil {
 		n += o.sql.counts.usesBytes()
 	}
 	if o.closed != nil {

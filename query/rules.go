@@ -22,7 +22,9 @@ func (r *rules) upgrade() bool {
 
 // withRules returns a copy for one operator.
 func (q Query) withRules(r *rules) *Query {
-	q.rules, q.fields, q.measures = r, q.fields.withRules(r), slices.Clone(q.measures)
+	q.rules = r
+	q.fields = q.fields.withRules(r)
+	q.measures = slices.Clone(q.measures)
 	for i := range q.measures {
 		q.measures[i].rules = r
 	}
@@ -57,7 +59,9 @@ func (j Join) withRules(r *rules) *Join {
 func (p Program) withRules(r *rules) *Program {
 	p.rules, p.query = r, p.query.withRules(r)
 	p.query.program = &p
-	p.layouts, p.timeLayout, p.Order = slices.Clone(p.layouts), p.timeLayout.withRules(r), slices.Clone(p.Order)
+	p.layouts = slices.Clone(p.layouts)
+	p.timeLayout = p.timeLayout.withRules(r)
+	p.Order = slices.Clone(p.Order)
 	for i := range p.From { // a replay has the rows that its lookups found
 		p.layouts[i] = p.layouts[i].withRules(r)
 	}

@@ -31,7 +31,10 @@ var changedRules = []struct{ definition, today string }{
 	{"SELECT max(a) AS x, max(t) AS y" + bySecond, `{"x":[10],"y":"10:00"}`},
 	{"SELECT count_if(d < '2024-03-01') AS x, count_if(t = '08:00:00') AS y" + bySecond, `{"x":1,"y":1}`},
 	{"SELECT count_if(v <> 'N/A') AS x, count_if(a > m) AS y" + bySecond, `{"x":2,"y":1}`},
-	{"SELECT count(year(s)) AS x, count(s + INTERVAL 1 HOUR) AS y, count(s > _time) AS z" + bySecond, `{"x":1,"y":1,"z":1}`},
+	{
+		"SELECT count(year(s)) AS x, count(s + INTERVAL 1 HOUR) AS y, count(s > _time) AS z" + bySecond,
+		`{"x":1,"y":1,"z":1}`,
+	},
 	{"SELECT count(*) AS x FROM t GROUP BY TUMBLE(s, INTERVAL '1 minute')", `{"x":1}`},
 	{`SELECT count(s) AS x FROM t WITH (time_fields = '["s"]') GROUP BY TUMBLE(ms, INTERVAL '1 second')`, `{"x":1}`},
 	{"SELECT v" + bySecond + ", v ORDER BY v DESC LIMIT 1", `{"v":90}`},
@@ -49,7 +52,8 @@ var changedRules = []struct{ definition, today string }{
 	},
 	// A new pipeline is refused for these constants, and one that exists keeps them.
 	{
-		"SELECT count(_time > 1710057600) AS x, count(ms > 2024-03-10) AS y, max(year(1710057600) + ms) AS z" + bySecond,
+		"SELECT count(_time > 1710057600) AS x, count(ms > 2024-03-10) AS y, max(year(1710057600) + ms) AS z" +
+			bySecond,
 		`{"x":3,"y":3,"z":1973}`,
 	},
 }
@@ -73,8 +77,11 @@ func storedOperator(t *testing.T, definition string) query.Operator {
 	return op
 }
 
+// handover returns the operator that goes on from one.
+type handover func(query.Operator) query.Operator
+
 // replay returns the saved state after the messages, and all rows. between is called after each message.
-func replay(t *testing.T, op query.Operator, isJoin bool, between func(query.Operator) query.Operator) (state, rows string) {
+func replay(t *testing.T, op query.Operator, isJoin bool, between handover) (state, rows string) {
 	emit := func(r query.Row) { rows += string(r.JSON) }
 	sources := 1
 	if isJoin {
@@ -128,7 +135,7 @@ func TestTodaysRulesOutliveSavesAndReplacements(t *testing.T) {
 			op.Adopt(old)
 			return op
 		}
-		for i, between := range []func(query.Operator) query.Operator{unchanged, reload, adopt} {
+		for i, between := range []handover{unchanged, reload, adopt} {
 			op := storedOperator(t, c.definition)
 			if w := query.AsWindowed(op); !w.Upgrade() || w.Upgrade() {
 				t.Errorf("%s is not switched exactly once", c.definition)
@@ -144,7 +151,8 @@ func TestTodaysRulesOutliveSavesAndReplacements(t *testing.T) {
 func TestANumberReplacesTheTextThatAnOldStateHasAsItsMaximum(t *testing.T) {
 	pushed := 0
 	_, rows := replay(t, storedOperator(t, changedRules[0].definition), false, func(op query.Operator) query.Operator {
-		if pushed++; pushed == 2 {
+		pushed++
+		if pushed == 2 {
 			query.AsWindowed(op).Upgrade()
 		}
 		return op

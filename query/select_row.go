@@ -75,8 +75,8 @@ func newSelectRow(p *Program, tables []*LookupTable, counts *selectCounts) *sele
 			in := groupInput{value: &r.values[p.arguments[i][j]], expr: arg}
 			if m := &p.query.measures[i]; !m.op.keepsValues() {
 				in.measure, in.use = m, counts.useOf(arg, 'n')
-			} else if ranks := counts.ofMeasures[i]; j == len(call.Args)-1 && slices.Index(counts.ofMeasures, ranks) == i {
-				in.ranks = ranks
+			} else if j == len(call.Args)-1 && slices.Index(counts.ofMeasures, counts.ofMeasures[i]) == i {
+				in.ranks = counts.ofMeasures[i] // once for all that rank by it
 			}
 			r.inputs = append(r.inputs, in)
 		}
@@ -165,7 +165,8 @@ func (r *selectRow) checkInputs() {
 		switch v := in.value; {
 		case v.kind <= Null:
 		case in.measure != nil:
-			if in.use.values++; !in.measure.accepts(v) {
+			in.use.values++
+			if !in.measure.accepts(v) {
 				in.use.refuse(in.expr, v, 'n')
 				r.counts.noteUnusable(in.expr)
 			}
@@ -173,7 +174,8 @@ func (r *selectRow) checkInputs() {
 			*v = NullValue()
 			r.counts.noteUnusable(in.expr)
 		default:
-			if bytes += len(v.text); in.ranks != nil {
+			bytes += len(v.text)
+			if in.ranks != nil {
 				in.ranks.note(v)
 			}
 		}

@@ -30,7 +30,8 @@ func (s *selectUses) useOf(e *Expr, role byte) *use {
 	}
 	u := s.uses[useKey{e, role}]
 	if u == nil {
-		if u = new(use); s.uses == nil {
+		u = new(use)
+		if s.uses == nil {
 			s.uses = map[useKey]*use{}
 		}
 		s.uses[useKey{e, role}], s.useList = u, append(s.useList, u)
@@ -42,7 +43,8 @@ func (s *selectUses) ranksOf(p *Program, e *Expr) *rankCounts {
 	c := s.ranks[e]
 	if c == nil {
 		isField := e.Op == OpField || (e.Op == OpGroup && p.Groups[e.Index].Expr.Op == OpField)
-		if c = (&rankCounts{expr: e, isField: isField}); s.ranks == nil {
+		c = (&rankCounts{expr: e, isField: isField})
+		if s.ranks == nil {
 			s.ranks = map[*Expr]*rankCounts{}
 		}
 		s.ranks[e], s.rankList = c, append(s.rankList, c)
@@ -63,7 +65,8 @@ func (s *selectUses) restartRanks() {
 // newCalculator is for the expressions of p. counts may be nil.
 func (p *Program) newCalculator(values []Value, slot func(leaf *Expr) int, counts *selectCounts) *calculator {
 	c := newCalculator(values, slot, func(*Expr) {})
-	if c.rules = p.rules; counts != nil {
+	c.rules = p.rules
+	if counts != nil {
 		c.unusable, c.uses = counts.noteUnusable, &counts.selectUses
 	}
 	return c
@@ -76,7 +79,6 @@ func (c *calculator) sortKey(p *Program, e *Expr) func() *Value {
 		return value
 	}
 	ranks := c.uses.ranksOf(p, e)
-	ranks.isSorted = true
 	return func() *Value {
 		v := value()
 		ranks.note(v)
@@ -146,13 +148,14 @@ func (c *selectCounts) unusableWarnings() (list []string) {
 			reason, _ := ranks.reason()
 			reasons[ranks.expr.Text] = cmp.Or(reasons[ranks.expr.Text], reason)
 		}
-		if err := ranks.checkSpelling(true); err != nil {
+		if err := ranks.checkSpelling(); err != nil {
 			list = append(list, err.Error())
 		}
 	}
 	unusable := c.unusableByText()
 	for _, text := range sortedNames(unusable) {
-		warning := fmt.Sprintf("%s has an unusable value in %s, which counts as null", text, plural(unusable[text], "row"))
+		warning := fmt.Sprintf("%s has an unusable value in %s, which counts as null",
+			text, plural(unusable[text], "row"))
 		if reasons[text] != "" {
 			warning += ": " + reasons[text]
 		}

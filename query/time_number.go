@@ -58,7 +58,8 @@ var numberForms = [...]struct{ name, conversion string }{
 
 // advice says what to write in place of name, whose value has this form.
 func (f numberForm) advice(name string) string {
-	return fmt.Sprintf("looks like %s, but a number is read as Unix milliseconds: write %s, or epoch_ms(%s) if it is those",
+	return fmt.Sprintf("looks like %s, but a number is read as Unix milliseconds: write %s, "+
+		"or epoch_ms(%s) if it is milliseconds",
 		numberForms[f].name, fmt.Sprintf(numberForms[f].conversion, name), name)
 }
 
@@ -69,8 +70,16 @@ func (r *rules) misreads(v *Value, dated bool) bool {
 	return form != inMilliseconds && (dated || form < inDigits) && !r.former()
 }
 
+// isPlainlyMs is a shortcut for the usual time.
+func (v *Value) isPlainlyMs() bool {
+	return v.kind == Int && v.bits >= year2100 && v.bits < year1980*1e6
+}
+
 // eventTime is instantOf for the time of a window or a join.
 func (r *rules) eventTime(v *Value, dated bool) (instant, bool) {
+	if v.isPlainlyMs() {
+		return instant{ms: v.Int()}, true
+	}
 	if r.misreads(v, dated) {
 		return instant{}, false
 	}

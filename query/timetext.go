@@ -211,7 +211,8 @@ var otherDate = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(?i)^(?:` +
 		`\d\d?/\d\d?/\d\d(?:\d\d)?|\d\d?-\d\d?-\d{4}|\d\d?\.\d\d?\.\d{4}|\d{4}[-/](?:\d[-/]\d\d?|\d\d[-/]\d)|` +
 		`(?:(?:` + weekdayNames + `)[a-z]*,? )?` +
-		`(?:\d\d?[-/ ](?:` + monthNames + `)[a-z]*[-/ ]\d\d(?:\d\d)?|(?:` + monthNames + `)[a-z]*\.? +\d\d?,? [\d:]{4,8})` +
+		`(?:\d\d?[-/ ](?:` + monthNames + `)[a-z]*[-/ ]\d\d(?:\d\d)?|` +
+		`(?:` + monthNames + `)[a-z]*\.? +\d\d?,? [\d:]{4,8})` +
 		`)(?:$|[ T,:])`)
 })
 

@@ -25,7 +25,8 @@ const (
 
 // classLetters has each class as in argumentTypes.
 var classLetters = [...]byte{
-	objectClass: 'o', arrayClass: 'j', boolClass: 'b', textClass: 's', intervalClass: 'd', timeClass: 't', numberClass: 'n',
+	objectClass: 'o', arrayClass: 'j', boolClass: 'b', textClass: 's',
+	intervalClass: 'd', timeClass: 't', numberClass: 'n',
 }
 
 var classesOfKinds = [...]rankClass{
@@ -34,20 +35,33 @@ var classesOfKinds = [...]rankClass{
 }
 
 func classOf(v *Value) rankClass {
-	class, _ := classify(v)
-	return class
+	switch {
+	case v.kind == String && mayBeTime(v.text):
+		if _, ok := parseTime(v.text); ok {
+			return timeClass
+		}
+	case v.isArray():
+		return arrayClass
+	}
+	return classesOfKinds[v.kind]
 }
 
 // classify also returns the time of a value of timeClass.
 func classify(v *Value) (rankClass, Value) {
-	if v.kind == String {
-		if t, ok := parseTime(v.text); ok {
-			return timeClass, t
-		}
-	} else if v.isArray() {
-		return arrayClass, Value{}
+	if v.kind != String {
+		return classOf(v), *v
 	}
-	return classesOfKinds[v.kind], *v
+	if t, ok := parseTime(v.text); ok {
+		return timeClass, t
+	}
+	return textClass, *v
+}
+
+// areSpeltAlike reports whether two texts are in the order of time, if they are times.
+func areSpeltAlike(a, b []byte) bool {
+	n := len(a)
+	return n >= len("2024-03-10T08:00:00Z") && n == len(b) && a[n-1] == 'Z' && b[n-1] == 'Z' &&
+		a[10] == b[10] && a[13] == ':' && b[13] == ':' && a[19] == b[19]
 }
 
 // prefers is positive if v wins over w, of which neither is null. sign is 1 if the larger wins, and -1 if the smaller.
@@ -61,6 +75,17 @@ func (r *rules) prefers(sign int, v, w *Value) int {
 		return sign * cmp.Or(cmp.Compare(v.Int(), w.Int()), cmp.Compare(v.nanos, w.nanos))
 	case r.former():
 		return sign * v.Order(*w)
+	case v.kind != String || w.kind != String:
+	case !mayBeTime(v.text) && !mayBeTime(w.text):
+		return sign * orderWords(v.text, w.text)
+	case areSpeltAlike(v.text, w.text): // it is enough that the winner is a time
+		order, winner := sign*bytes.Compare(v.text, w.text), w
+		if order > 0 {
+			winner = v
+		}
+		if classOf(winner) == timeClass {
+			return order
+		}
 	}
 	class, s := classify(v)
 	other, t := classify(w)
@@ -89,6 +114,9 @@ func (k *SortKey) compare(v, w *Value) int {
 
 // orderWords goes by bytes, except that a time of day such as 8:00 stands where 08:00 would.
 func orderWords(a, b []byte) int {
+	if (len(a) < 2 || a[1] != ':') && (len(b) < 2 || b[1] != ':') {
+		return bytes.Compare(a, b)
+	}
 	var bufs [2][clockBytesMax + 1]byte
 	padded := func(text, buf []byte) []byte {
 		if len(text) > 1 && text[1] == ':' {
@@ -141,9 +169,8 @@ func orderJSON(a, b []byte) int {
 
 // rankCounts count the values that one expression gives to be ranked.
 type rankCounts struct {
-	expr     *Expr
-	isField  bool // else the statement has made its text, and means text
-	isSorted bool // by ORDER BY, which shows the values
+	expr    *Expr
+	isField bool // else the statement has made its text, and means text
 
 	top       rankClass
 	leading   int // values of that class
@@ -183,13 +210,17 @@ func (c *rankCounts) note(v *Value) {
 
 // noteExample counts v, and keeps the beginning of the first.
 func noteExample(count *int, first, v *Value) {
-	if *count++; *count > 1 {
-		return
+	*count++
+	if *count == 1 {
+		first.setShort(v)
 	}
-	*first = *v
-	first.text = bytes.Clone(v.text[:min(len(v.text), timeBytesMax)])
-	if v.kind == Decimal && len(v.text) > timeBytesMax {
-		*first = FloatValue(v.Float())
+}
+
+func (v *Value) setShort(to *Value) {
+	*v = *to
+	v.text = bytes.Clone(to.text[:min(len(to.text), timeBytesMax)])
+	if to.kind == Decimal && len(to.text) > timeBytesMax {
+		*v = FloatValue(to.Float())
 	}
 }
 
@@ -197,7 +228,7 @@ func (c *rankCounts) noteText(v *Value) {
 	switch {
 	case len(v.text) > timeBytesMax:
 		return
-	case numeral(v.text):
+	case len(v.text) > 0 && v.text[0] <= '9' && numeral(v.text):
 		noteExample(&c.numerals, &c.numeral, v)
 		digits := (&timeReader{left: v.text}).digits()
 		c.wholeDigits = cmp.Or(c.wholeDigits, digits)
@@ -244,7 +275,7 @@ func (c *rankCounts) classes() (top, next rankClass) {
 func (c *rankCounts) check() error {
 	name, all := c.expr.Text, c.outranked+c.leading
 	if c.outranked == 0 {
-		return c.checkSpelling(!c.isSorted)
+		return c.checkSpelling()
 	}
 	switch reason, convertible := c.reason(); {
 	case areMany(convertible, all):
@@ -257,17 +288,17 @@ func (c *rankCounts) check() error {
 		return exprError(c.expr, "%d of %d values of %s are unusable: %s; write %s to rank them all as text, "+
 			"or TRY_CAST to leave the others out", c.outranked, all, name, reason, asText)
 	}
-	return c.checkSpelling(!c.isSorted)
+	return c.checkSpelling()
 }
 
-// checkSpelling finds a field of dates, or of numbers too, in text whose bytes have another order.
-func (c *rankCounts) checkSpelling(numbers bool) error {
+// checkSpelling finds a field of dates or numbers in text whose bytes have another order.
+func (c *rankCounts) checkSpelling() error {
 	top, _ := c.classes()
 	switch half := c.all[textClass] / 2; {
 	case !c.isField || top != textClass:
 	case c.otherDates > half:
 		return exprError(c.expr, "%s would be ranked by its bytes: %s", c.expr.Text, explain(c.expr, &c.otherDate, 't'))
-	case c.numerals > half && c.misordered && numbers:
+	case c.numerals > half && c.misordered:
 		return exprError(c.expr, "%s has numbers in quotes, such as %s, and as text \"9\" is above \"10\": "+
 			"write CAST(%[1]s AS DOUBLE), or CAST(%[1]s AS VARCHAR) if it is text", c.expr.Text, example(&c.numeral))
 	}

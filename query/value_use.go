@@ -47,7 +47,7 @@ func (u *use) refuseFor(blamed *Expr, v *Value, why string) {
 
 // doubt is given the values that were taken for times.
 func (u *use) doubt(blamed *Expr, v *Value) {
-	if v.kind != Int || formOf(v) != inDigits {
+	if v.kind != Int || v.isPlainlyMs() || formOf(v) != inDigits {
 		return
 	}
 	if u.blamed == nil {
@@ -61,6 +61,7 @@ func (u *use) noteTime(e *Expr, v *Value, usable bool) {
 	switch {
 	case v.kind <= Null:
 		return
+	case v.isPlainlyMs():
 	case usable:
 		u.doubt(e, v)
 	default:
@@ -76,7 +77,8 @@ func (u *use) check() error {
 	case u.refused+u.doubtful >= u.values:
 		return exprError(u.blamed, "no value of %s is usable: %s", u.blamed.Text, u.reason)
 	case areMany(u.convertible, u.values):
-		return exprError(u.blamed, "%d of %d values of %s are unusable: %s", u.refused, u.values, u.blamed.Text, u.reason)
+		return exprError(u.blamed, "%d of %d values of %s are unusable: %s",
+			u.refused, u.values, u.blamed.Text, u.reason)
 	}
 	return nil
 }
@@ -120,8 +122,8 @@ func explain(e *Expr, v *Value, want byte) string {
 	case want == 't' && v.kind == String && e.Op == OpConstant:
 		return fmt.Sprintf("%s is not a time: write one like '2024-03-10 08:00:00+01:00'", shownConstant(e))
 	case want == 't' && v.kind == String:
-		return fmt.Sprintf("%s is not a time like '2024-03-10 08:00:00': for another spelling, write strptime(%s, format)",
-			shown, name)
+		return fmt.Sprintf("%s is not a time like '2024-03-10 08:00:00': "+
+			"for another spelling, write strptime(%s, format)", shown, name)
 	case e.Op == OpConstant:
 		return fmt.Sprintf("%s is not %s", shownConstant(e), argumentTypes[want])
 	case isNumeral && lacksConversion(v, want):

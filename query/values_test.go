@@ -15,7 +15,8 @@ import (
 func withValues(values string) iter.Seq[*query.Message] {
 	return func(yield func(*query.Message) bool) {
 		for i, v := range strings.Split(values, ";") {
-			m := query.Message{Offset: uint64(i), TimeMs: 1710057600000, Value: fmt.Appendf(nil, `{"id":%d,"v":%s}`, i, v)}
+			m := query.Message{Offset: uint64(i), TimeMs: 1710057600000}
+			m.Value = fmt.Appendf(nil, `{"id":%d,"v":%s}`, i, v)
 			if !yield(&m) {
 				return
 			}
@@ -25,10 +26,11 @@ func withValues(values string) iter.Seq[*query.Message] {
 
 // outcome is the rows and the warnings of a statement, or the rows and stats of a query in JSON, or else "error: …".
 func outcome(request, values string) string {
-	got, err := runStatement(request, values)
+	run := runStatement
 	if request[0] == '"' {
-		got, err = runJSON(request, values)
+		run = runJSON
 	}
+	got, err := run(request, values)
 	if err != nil {
 		return "error: " + err.Error()
 	}
@@ -173,7 +175,8 @@ func TestTypesDoNotMix(t *testing.T) {
 		},
 		{"SELECT id FROM t ORDER BY v DESC", `"N/A";7;null;9`, `{"id":3}{"id":1}{"id":0}{"id":2}|…in 1 row…`},
 		{"SELECT id FROM t ORDER BY v LIMIT 1", `false;7`, `{"id":1}|…in 1 row…`},
-		{"SELECT id FROM t ORDER BY v", `"9";"10"`, `{"id":1}{"id":0}|v has numbers in quotes…`},
+		{"SELECT id FROM t ORDER BY v", `"9";"10"`, "error: v has numbers in quotes…"},
+		{"SELECT id FROM t ORDER BY CAST(v AS VARCHAR)", `"9";"10"`, `{"id":1}{"id":0}|`},
 		{"SELECT max(v) AS v FROM t WHERE v <> 'N/A'", `"N/A";7`, `{"v":7}|`},
 		{"SELECT max(v) AS v FROM t", `1e99999999999;7`, `{"v":7}|…in 1 row…infinite…`},
 
@@ -188,7 +191,10 @@ func TestTypesDoNotMix(t *testing.T) {
 		{"SELECT sum(v) AS v FROM t", `null`, `{"v":null}|`},
 
 		{"SELECT arg_min(v, _time) AS a, arg_max(v, _time) AS b FROM t", "20;50;90", `{"a":20,"b":90}|`},
-		{"SELECT arg_max(v, _time) AS v FROM t GROUP BY HOP(id, '1 ms', '3 ms') LIMIT 1 OFFSET 2", "20;50;90", `{"v":90}|`},
+		{
+			"SELECT arg_max(v, _time) AS v FROM t GROUP BY HOP(id, '1 ms', '3 ms') LIMIT 1 OFFSET 2",
+			"20;50;90", `{"v":90}|`,
+		},
 		{"SELECT v FROM t ORDER BY _time DESC LIMIT 2", "20;50;90", `{"v":90}{"v":50}|`},
 		{"SELECT v FROM t ORDER BY _time LIMIT 1", "20;50;90", `{"v":20}|`},
 		{"SELECT v FROM t ORDER BY _time DESC LIMIT 1 WITH TIES", "20;50", `{"v":20}{"v":50}|`},
@@ -207,7 +213,8 @@ func TestTypesDoNotMix(t *testing.T) {
 }
 
 func TestAPipelineSaysWhyValuesAreUnusable(t *testing.T) {
-	op := topics{}.operator(t, "SELECT max(v) AS v, count(year(v)) AS n FROM t GROUP BY TUMBLE(_time, INTERVAL '1 day')")
+	op := topics{}.operator(t,
+		"SELECT max(v) AS v, count(year(v)) AS n FROM t GROUP BY TUMBLE(_time, INTERVAL '1 day')")
 	query.AsWindowed(op).Upgrade()
 	for m := range withValues(`"N/A";1710057600`) {
 		if err := op.Push(0, m, nil); err != nil {

@@ -389,8 +389,9 @@ func (s *sampleQuery) sqlMeasure(op, field string) []string {
 		list = append(list, best+"("+only(rank, value)+")")
 	}
 	// The few arrays of sampleValue are ordered by their elements as they are by their lengths.
-	list = append(list, fmt.Sprintf("coalesce(substr(%[1]s(CASE %[2]s WHEN 'array' THEN char(64+length(%[3]s))||%[3]s END),2),"+
-		"%[1]s(CASE %[2]s WHEN 'object' THEN %[3]s END))", best, kind, value))
+	list = append(list, fmt.Sprintf(
+		"coalesce(substr(%[1]s(CASE %[2]s WHEN 'array' THEN char(64+length(%[3]s))||%[3]s END),2),"+
+			"%[1]s(CASE %[2]s WHEN 'object' THEN %[3]s END))", best, kind, value))
 	return append(list, "coalesce(sum("+real("CAST("+value+"/4294967296.0 AS INTEGER)")+"),0)")
 }
 
@@ -528,7 +529,8 @@ func TestQueriesAreThoseOfSQLite(t *testing.T) {
 			wantAggregates = s.aggregates(o)
 		}
 		result, err := s.run(t, all)
-		if cases++; err != nil && unusableField.MatchString(err.Error()) {
+		cases++
+		if err != nil && unusableField.MatchString(err.Error()) {
 			refused++
 			return
 		} else if err != nil {

@@ -87,7 +87,8 @@ func newDirtyData(rng *rand.Rand) *dirtyData {
 	}
 	for id := range 150 {
 		at := time.Date(2024, 3, 1, 0, rng.IntN(20*24*60), 0, 0, time.UTC)
-		value, truth := fmt.Sprintf("%d.%d", rng.IntN(200)-50, 5*rng.IntN(2)), fmt.Sprintf("epoch_ms(%d)", at.UnixMilli())
+		value := fmt.Sprintf("%d.%d", rng.IntN(200)-50, 5*rng.IntN(2))
+		truth := fmt.Sprintf("epoch_ms(%d)", at.UnixMilli())
 		if oddShare < 1 {
 			other = pick(rng, unusableTimes...)
 		}
@@ -114,7 +115,10 @@ var dirtyStatements = map[string][][2]string{
 		{"SELECT min(v), max(v), sum(v) FROM t"},
 		{"SELECT g, min(v), max(v) FROM t GROUP BY g ORDER BY g"},
 		{"SELECT g FROM t GROUP BY g HAVING max(v) > 80 ORDER BY g"},
-		{"SELECT arg_max(id, v), arg_min(id, v) FROM t", "SELECT arg_max(id, [v, id]), arg_min(id, [v, id]) FROM t WHERE v = v"},
+		{
+			"SELECT arg_max(id, v), arg_min(id, v) FROM t",
+			"SELECT arg_max(id, [v, id]), arg_min(id, [v, id]) FROM t WHERE v = v",
+		},
 		{"SELECT id FROM t ORDER BY v DESC, id LIMIT 5"},
 		{"SELECT id FROM t ORDER BY v, id LIMIT 5"},
 		{"SELECT id FROM t WHERE v > 80 ORDER BY id"},
@@ -148,7 +152,8 @@ func numbersOf(t *testing.T, lines []string) (all []row) {
 		}
 		for next(); d.More(); {
 			_, v := next(), next()
-			if r = append(r, nil); v != nil {
+			r = append(r, nil)
+			if v != nil {
 				r[len(r)-1] = number(fmt.Sprint(v))
 			}
 		}
@@ -172,11 +177,8 @@ func (d *dirtyData) check(t *testing.T, duck duckEngine, field string, truth dir
 		}
 		return true
 	}
-	if truth.usable == 0 { // a column of text can be sorted, as in DuckDB
-		if !strings.Contains(ours, "ORDER BY v") || !strings.Contains(fmt.Sprint(rows.Warnings), "numbers in quotes") {
-			t.Errorf("%s does not fail for %+v", ours, truth)
-		}
-		return false
+	if truth.usable == 0 {
+		t.Errorf("%s does not fail for %+v", ours, truth)
 	}
 	if got, want := numbersOf(t, lines), duckRows(t, duck, theirs); fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("%s gives\n%v\nwant\n%v", ours, got, want)
@@ -189,7 +191,8 @@ func (d *dirtyData) check(t *testing.T, duck duckEngine, field string, truth dir
 	if strings.Contains(ours, "TUMBLE") { // those without a time are skipped too
 		counted = rows.Skipped - (len(d.records) - truth.usable - truth.unusable)
 	}
-	if counted != truth.unusable || response.Stats.Missing[field] != truth.missing || (counted > 0 && len(rows.Warnings) == 0) {
+	if counted != truth.unusable || response.Stats.Missing[field] != truth.missing ||
+		(counted > 0 && len(rows.Warnings) == 0) {
 		t.Errorf("%s counts %+v and %d skipped, and warns of %q, for %+v", ours, response.Stats, rows.Skipped,
 			rows.Warnings, truth)
 	}
@@ -202,7 +205,8 @@ func TestDirtyDataGivesTheRowsOfDuckDBOrFails(t *testing.T) {
 	outcomes, conversions := map[bool]int{}, map[string]bool{}
 	for seed := range testkit.BriefOrLong[uint64](150, 1500) {
 		d := newDirtyData(rand.New(rand.NewPCG(seed, 4)))
-		duckRows(t, duck, `CREATE OR REPLACE TABLE t AS FROM (VALUES `+strings.Join(d.rows, ", ")+`) m(id, g, v, "at", meant)`)
+		duckRows(t, duck,
+			`CREATE OR REPLACE TABLE t AS FROM (VALUES `+strings.Join(d.rows, ", ")+`) m(id, g, v, "at", meant)`)
 		for field, truth := range map[string]dirtyField{"v": d.v, "at": d.at} {
 			for _, texts := range dirtyStatements[field] {
 				ours, theirs := texts[0], cmp.Or(texts[1], texts[0])

@@ -25,7 +25,7 @@ const (
 	failuresShown        = 10
 )
 
-// refusedText has the errors for a field of text: the maximum of numerals, and a CAST that fails for all its values.
+// refusedText has the errors for a field of text: ranks of numerals, and a CAST that fails for all its values.
 var refusedText = regexp.MustCompile(`has numbers in quotes|is usable: .* cannot be converted`)
 
 // trial is a run of statements.
