@@ -39,7 +39,7 @@ func TestQueryOfAWholeTopic(t *testing.T) {
 func TestQuerySaysWhyItSkipped(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.createTopic("t", 2)
-	for _, message := range []string{`{"at":1}`, `broken`, `{}`, `{"at":"soon"}`} {
+	for _, message := range []string{`{"at":1}`, `broken`, `{}`, `{"at":"soon"}`, `{"at":2}`} {
 		f.call("POST", "/broker/topics/t/produce?partition=1", message)
 	}
 	for from, reason := range []string{"JSON", "JSON", "no value for ts_field", "not a timestamp"} {

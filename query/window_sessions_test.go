@@ -30,8 +30,9 @@ func TestForgottenSessionsGiveTheirMemoryBack(t *testing.T) {
 	if !testkit.OwnProcess(t) {
 		return
 	}
+	sessions := sessionsOf(t, 10) // the first request fills the caches of encoding/json
 	empty, _ := heapNow()
-	op, w := upgradedOperator(t, sessionsOf(t, 10))
+	op, w := upgradedOperator(t, sessions)
 	check := func(when string, most int) {
 		live, _ := heapNow()
 		if held, said := live-empty, op.MemoryBytes(); held > most || held > said+said/5+32<<10 {
