@@ -482,7 +482,8 @@ paths:
         with `eq`, `ne`, `in` and `contains`. Two strings that are times compare as times. `ts_field`, `time_fields`, and Avro and
         Protobuf timestamps also compare with Unix milliseconds. A time may leave out its seconds. Its zone may also be `+01`,
         `+0100`, ` +0100`, ` UTC` or `+01:00[Europe/Paris]`, and `t` and `z` may be lower case. Times count to the nanosecond, and
-        a leap second is the last nanosecond of its minute.
+        a leap second is the last nanosecond of its minute. A time has no order with other text, or with a number that is plainly
+        in another unit, such as Unix seconds. Two times of day compare as such.
 
         Groups compare by value, so 1 and 1.0 are one group, as are arrays or objects that differ only in spacing, escapes or
         member order, down to 32 levels. A missing field groups as `null`.
@@ -4609,7 +4610,7 @@ components:
     UnusableCounts:
       type: object
       additionalProperties: {type: integer, format: int64}
-      description: by field, how many values were numbers compared or joined with text or the reverse, numbers in quotes in a min or max, not numbers in a sum or average, or not times in one of `time_fields`. Text with digits that is compared with a time and is none counts too. A pipeline counts since this node started running it. Absent if there were none
+      description: by field, how many values were numbers compared or joined with text or the reverse, numbers in quotes or values of a lower type in a min or max, not numbers in a sum or average, infinite, or not times in one of `time_fields`. Text with digits or a number in another unit that is compared with a time counts too. A query in which they are more than odd ones gets `bad_query`. A pipeline counts since this node started running it. Absent if there were none
     IdleTimeoutMs:
       type: integer
       format: int64
