@@ -325,6 +325,6 @@ func readQuoted(v Value) Value {
 	return Value{}
 }
 
-func (v *Value) isText() bool { return v.kind == String || v.kind == Bytes }
+func (v *Value) isText() bool { return v.kind == String || v.kind == Bytes || v.variant == keyAsText }
 
 func (v *Value) isArray() bool { return v.kind == JSON && v.text[0] == '[' }

@@ -41,6 +41,7 @@ const (
 	narrowFloat            // a Float that had 32 bits
 	notATime               // a Null in place of something else in a field that is declared a time
 	notFinite              // a Null in place of an infinity or NaN
+	keyAsText              // JSON that is a message's key, and so serves as text too
 )
 
 // Value is one field of a message. The zero value is Missing.
