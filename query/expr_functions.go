@@ -115,6 +115,8 @@ func init() {
 		"regexp_extract": {takes: "ss|is", prepare: prepareRegexpExtract},
 		"regexp_replace": {takes: "sss|s", prepare: prepareRegexpReplace},
 
+		"base64_decimal": {takes: "si", eval: evalBase64Decimal},
+
 		"array_length":  {takes: "j", eval: evalLength},
 		"list_contains": {takes: "ja", eval: evalContains},
 
