@@ -17,6 +17,8 @@ type joinOperator struct {
 	pairBytes int   // of those that are pairs of the message at hand
 	why       error // for which emit ends its pairs
 
+	watch *InputWatch // in the JSON form; may be nil
+
 	clocks   [2]Clock // nil until they are needed
 	worked   bool     // since the last Shrink
 	unloaded uint64   // messages that Load has yet to be given
@@ -94,6 +96,9 @@ func (o *joinOperator) take(source int, m *Message, emit func(Row)) {
 		o.skip(uint8(source), m, o.why)
 	}
 	o.counted[source].note(o.readers[source].values, false)
+	if o.lastDrop.why == nil && !m.Tombstone {
+		o.watch.seeMessage(source, o.readers[source].values, true)
+	}
 }
 
 // Advance implements Windowed.

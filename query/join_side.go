@@ -100,6 +100,10 @@ func (r *sideReader) read(m *Message) error {
 	if r.sql != nil {
 		return r.readSelect(m)
 	}
+	if r.rules.deletes(m) {
+		clear(r.values)
+		return errUnwanted
+	}
 	if err := r.decoder.Decode(m.Value, r.values); err != nil {
 		clear(r.values)
 		return err

@@ -23,6 +23,7 @@ type LookupTable struct {
 	deleted    lookupList   // keys without a row, which hide older rows of other partitions until Settle
 	stats      LookupStats
 	encoded    []byte
+	formerKeys bool // its rows were put by the rules of 0.8.0
 
 	recording uint32 // the number of the current recording; 0: there is none
 	found     []byte
@@ -103,7 +104,7 @@ func (t *LookupTable) Put(m *Message) {
 			t.encoded = row
 		}
 	}
-	t.put(e, m.Key, row)
+	t.put(e, t.indexKey(m.Key), row)
 }
 
 func (t *LookupTable) put(e lookupEntry, key, row []byte) {

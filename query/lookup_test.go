@@ -9,12 +9,14 @@ import (
 
 // newValueTable makes a table whose rows are the messages' values. "bad" does not decode.
 func newValueTable() *LookupTable {
-	return newLookupTable(func(b []byte, m *Message) ([]byte, error) {
+	t := newLookupTable(func(b []byte, m *Message) ([]byte, error) {
 		if string(m.Value) == "bad" {
 			return b, ErrUndecodable
 		}
 		return append(b, m.Value...), nil
 	}, "values")
+	t.reader = &tableReader{keys: keyReader{keyLayout: &keyLayout{declared: KeysAsText}}}
+	return t
 }
 
 func TestLookupTableHasTheNewestRowsInAnyOrderOfPartitions(t *testing.T) {

@@ -19,10 +19,8 @@ type Message struct {
 	Key       []byte
 	Value     []byte
 	Headers   []Header // only for a filter that reads them
-
-	// Only for a LookupTable.
-	Tombstone bool   // its value is null, which deletes its key
-	StoredMs  uint64 // when the server stored it; a producer may have chosen TimeMs
+	Tombstone bool     // its value is null, which deletes its key
+	StoredMs  uint64   // only for a LookupTable: when the server stored it; a producer may have chosen TimeMs
 }
 
 // PartitionKey tells the partitions of a source apart. In a single topic it is the partition's number.
@@ -110,6 +108,7 @@ type Row struct {
 	JSON   []byte // one object
 
 	// Of a continuous query.
-	TooLarge bool  // JSON was cut short, and is of no use
-	SinceMs  int64 // of a Windowed one: the row is right only if no message from that event time on was left out
+	TooLarge  bool  // JSON was cut short, and is of no use
+	Tombstone bool  // it has no JSON, and deletes the row of its key
+	SinceMs   int64 // of a Windowed one: the row is right only if no message from that event time on was left out
 }

@@ -68,11 +68,11 @@ func (t *LookupTable) BufferBytes() int { return t.reader.bufferBytes() }
 // DropBuffers drops those, and the message that the decoder still points to.
 func (t *LookupTable) DropBuffers() {
 	r := t.reader // in place, because encode is its method
-	*r = *newTableReader(r.tableLayout, make([]Value, len(r.values)), r.counts)
+	*r = *newTableReader(r.tableLayout, make([]Value, len(r.values)), r.counts, r.rules)
 }
 
 func (r *selectRow) bufferBytes() int {
-	n := r.calc.bufferBytes() + cap(r.key)
+	n := r.calc.bufferBytes() + cap(r.key) + cap(r.text)
 	if r.reader != nil {
 		n += r.reader.bufferBytes()
 	}
@@ -82,7 +82,10 @@ func (r *selectRow) bufferBytes() int {
 	return n
 }
 
-func (r *tableReader) bufferBytes() int { return r.decoder.MemoryBytes() + cap(r.whole) }
+func (r *tableReader) bufferBytes() int {
+	keys := r.keys.bufferBytes() + cap(r.spelt) + r.speller.canonical.bufferBytes()
+	return r.decoder.MemoryBytes() + cap(r.whole) + keys
+}
 
 func (o *projection) bufferBytes() int { return cap(o.label) + o.canonical.bufferBytes() }
 

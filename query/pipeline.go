@@ -25,6 +25,7 @@ type queryOperator struct {
 	closed  *closedRows // of a statement with groups
 
 	counted FieldCounts
+	watch   *InputWatch // in the JSON form; may be nil
 	dropped drop
 	stray   bool        // the message at hand does not move the watermark
 	full    func() bool // may be nil
@@ -227,8 +228,17 @@ func (o *queryOperator) PushStray(source int, m *Message, emit func(Row)) error 
 func (o *queryOperator) Push(_ int, m *Message, emit func(Row)) error {
 	o.counts.Scanned++
 	o.dropped, o.worked = drop{}, true
+	if o.q.rules.deletes(m) {
+		if o.groups == nil {
+			o.passTombstone(m, emit)
+		}
+		return nil
+	}
 	what := o.evaluate(m)
 	o.counted.note(o.values, what == matched)
+	if what != skipped {
+		o.watch.seeMessage(0, o.values, what == matched)
+	}
 	switch {
 	case what == skipped:
 		o.counts.Skipped++

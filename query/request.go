@@ -71,6 +71,8 @@ type Source struct {
 	ExactRange bool `json:"-"`
 	// No message before this offset is wanted. Unlike Offset, it need not be in a partition.
 	LeastOffset uint64 `json:"-"`
+	// What the keys of a statement's table are; its Type may also be KeysAsText or KeysAsInteger. Nil: each says so.
+	Keys *Decode `json:"-"`
 
 	searched [2]map[string]uint64 // the offsets between which a search looks
 }

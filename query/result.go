@@ -17,6 +17,8 @@ type Result struct {
 	Matched int // of them, those that are what was asked for
 	Skipped int // of them, those that do not decode, or have no time where one is needed
 
+	Tombstones int // of them, those that have no value
+
 	Truncated   bool   // there was a message that was not looked at
 	TruncatedBy string // "limit", "rows", "memory", "time", "output"; "" if it is not truncated
 	// partition -> offset behind the last message that was looked at; only of partitions that had one

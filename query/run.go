@@ -65,6 +65,10 @@ func (e *evaluator) evaluate(m *Message) verdict {
 	if e.sql != nil {
 		return e.evaluateSelect(m)
 	}
+	if e.q.rules.deletes(m) {
+		clear(e.values)
+		return unmatched
+	}
 	if e.why = e.decoder.Decode(m.Value, e.values); e.why != nil {
 		clear(e.values)
 		return skipped
@@ -194,7 +198,7 @@ func (r *execution) take(m *Message) (more bool, err error) {
 	if r.result.TruncatedBy = r.full(m); r.result.TruncatedBy != "" {
 		return false, nil
 	}
-	if r.files != nil {
+	if r.files != nil && !m.Tombstone {
 		return true, r.takeFile(m)
 	}
 	r.result.TruncatedBy, err = r.takeRecord(m, r.result.rowCount < r.limits.Rows)
@@ -299,6 +303,10 @@ func (r *execution) tally(m *Message, what verdict) {
 		r.result.FirstSkipped.Note(m, r.why)
 	case matched:
 		r.result.Matched++
+	case unmatched:
+		if m.Tombstone {
+			r.result.Tombstones++
+		}
 	}
 }
 

@@ -59,9 +59,10 @@ type JoinedSide struct {
 // Lookup adds to each row the newest message with a given key of a compacted topic.
 type Lookup struct {
 	Table
-	Key  *Expr // of the tables before it; its text is the message's key
-	On   *Expr // what else the message must meet; may be nil
-	Left bool  // a row without such a message is kept, with nulls
+	Key       *Expr    // of the tables before it: the message's key, or its only field
+	KeyFields []Column // in place of Key: all fields of the key
+	On        *Expr    // what else the message must meet; may be nil
+	Left      bool     // a row without such a message is kept, with nulls
 }
 
 // Column is a named expression. One whose Expr is the MetaMessage of a table, and that has no name, stands for all

@@ -85,7 +85,7 @@ func (p *Program) rowExprs() []*Expr {
 		all = append(all, p.Join.On)
 	}
 	for _, l := range p.Lookups {
-		all = append(all, l.Key, l.On)
+		all = append(all, l.exprs()...)
 	}
 	for _, c := range slices.Concat(p.Groups, p.Columns) {
 		all = append(all, c.Expr)
@@ -180,8 +180,8 @@ func (p *Program) checkPerWindow() error {
 // NewTables returns an empty table for each of Lookups.
 func (p *Program) NewTables() (tables []*LookupTable) {
 	for i, l := range p.layouts[len(p.From):] {
-		r := newTableReader(l, make([]Value, l.size()), newColumnCounts(l))
-		decode, _ := json.Marshal(p.Lookups[i].Decode) // it has only texts and numbers
+		r := newTableReader(l, make([]Value, l.size()), newColumnCounts(l), nil)
+		decode, _ := json.Marshal([]*Decode{p.Lookups[i].Decode, p.Lookups[i].Keys}) // they have only texts and numbers
 		t := newLookupTable(r.appendRow, l.keptMeaning()+string(decode))
 		t.reader = r
 		tables = append(tables, t)
@@ -198,7 +198,7 @@ func (p *Program) Clock(source int) Clock {
 	if time == nil {
 		return nil
 	}
-	r := newTableReader(layout, make([]Value, layout.size()), nil)
+	r := newTableReader(layout, make([]Value, layout.size()), nil, p.rules)
 	calc := p.newCalculator(r.values, layout.slot, nil)
 	value := calc.value(time)
 	return func(m *Message) (int64, bool) {

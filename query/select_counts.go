@@ -23,6 +23,7 @@ type Warner interface{ Warnings() []string }
 
 // selectCounts explain the nulls in a statement's rows.
 type selectCounts struct {
+	inputCounts
 	tables   []*columnCounts
 	row      uint64 // counts up, so that an expression which is used twice is counted once
 	unusable map[string]*unusableCount
@@ -41,6 +42,7 @@ type unusableCount struct {
 // newSelectCounts takes those of lookups from their tables.
 func newSelectCounts(p *Program, tables []*LookupTable) *selectCounts {
 	c := &selectCounts{unusable: map[string]*unusableCount{}, join: p.Join}
+	c.inputCounts = newInputCounts(p)
 	for side := 0; p.Join != nil && side < len(c.keys); side++ {
 		c.keys[side] = make([]mix, len(p.Join.Sides[side].Keys))
 	}

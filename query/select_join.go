@@ -28,7 +28,7 @@ var (
 func newSelectSideReader(s *joinSide, counts *selectCounts) *sideReader {
 	l := s.program.layouts[s.number]
 	side := &selectSide{JoinedSide: &s.program.Join.Sides[s.number], counts: counts}
-	side.reader = newTableReader(l, make([]Value, l.size()), counts.tables[s.number])
+	side.reader = newTableReader(l, make([]Value, l.size()), counts.tables[s.number], s.rules)
 	side.calc = s.program.newCalculator(side.reader.values, l.slot, counts)
 	side.filter = side.calc.testIfAny(side.Filter)
 	if side.Time != nil {
@@ -45,11 +45,16 @@ func (r *sideReader) readSelect(m *Message) error {
 	s := r.sql
 	s.calc.reset()
 	s.counts.row++
+	if r.rules.deletes(m) {
+		s.counts.tombstones++
+		return errUnwanted
+	}
 	if err := s.reader.read(r.decoder, m); err != nil {
 		return err
 	}
 	r.row, r.key = r.row[:0], r.key[:0]
 	r.unwanted = !s.filter()
+	s.counts.watch.seeMessage(r.number, r.values, !r.unwanted)
 	switch why := r.readSelectTime(m); {
 	case why == nil:
 	case r.unwanted:

@@ -14,6 +14,9 @@ func (p *Program) Operator(tables []*LookupTable) (Operator, error) {
 	if p.Grouped || p.join != nil {
 		p = p.withRules(new(rules))
 	}
+	for _, t := range tables {
+		t.reader.rules = p.rules
+	}
 	counts := newSelectCounts(p, tables)
 	o := &queryOperator{evaluator: newSelectEvaluator(p, tables, counts)}
 	if p.Grouped {
@@ -153,11 +156,21 @@ func (o *queryOperator) render(p *projection, row Row) Row {
 
 // passSelect is pass for a Program's query.
 func (o *queryOperator) passSelect(m *Message, emit func(Row)) {
-	row := Row{TimeMs: m.TimeMs}
+	var err error
+	o.row, err = o.sql.output.appendRow(o.row[:0])
+	emit(Row{Key: o.sql.rowKey(m, &o.key), TimeMs: m.TimeMs, JSON: o.row, TooLarge: err != nil})
+}
+
+// rowKey is the key of the row of one message. The message's own keeps its bytes, however it is decoded. It uses buf.
+func (r *selectRow) rowKey(m *Message, buf *[]byte) []byte {
+	var key []byte
 	if m.HasKey {
-		row.Key = m.Key
+		key = m.Key
 	}
-	emit(o.render(o.sql.output, row))
+	if r.copiesKey {
+		return key
+	}
+	return r.output.messageKey(key, buf)
 }
 
 // shrinkSelect replaces what holds buffers and messages.

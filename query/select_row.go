@@ -23,7 +23,12 @@ type selectRow struct {
 	timeUse  *use
 	computed []func() *Value
 	output   *projection // nil if it is grouped
-	key      []byte
+	key      []byte      // that is looked up
+	text     []byte      // that key as JSON
+
+	keysByValue   bool
+	copiesKey     bool          // the column _key is that of the message
+	ownConditions []func() bool // see deletedKey
 
 	inputs      []groupInput
 	copiedBytes int // of the last row, at most
@@ -48,7 +53,7 @@ func newSelectRow(p *Program, tables []*LookupTable, counts *selectCounts) *sele
 	r := &selectRow{Program: p, counts: counts, tables: tables, values: make([]Value, p.size())}
 	r.calc = p.newCalculator(r.values, p.slot, counts)
 	if p.Join == nil {
-		r.reader = newTableReader(p.layouts[0], r.values[:p.bases[1]], counts.tables[0])
+		r.reader = newTableReader(p.layouts[0], r.values[:p.bases[1]], counts.tables[0], p.rules)
 	} else {
 		r.on = r.calc.testIfAny(p.Join.On)
 	}
@@ -56,7 +61,7 @@ func newSelectRow(p *Program, tables []*LookupTable, counts *selectCounts) *sele
 		r.stored = append(r.stored, l.keptSlots())
 	}
 	for _, l := range p.Lookups {
-		r.lookups = append(r.lookups, lookupStep{r.calc.value(l.Key), r.calc.testIfAny(l.On)})
+		r.lookups = append(r.lookups, lookupStep{r.compileKey(&l), r.calc.testIfAny(l.On)})
 	}
 	if p.Where != nil {
 		r.where = r.calc.test(p.Where)
@@ -83,6 +88,10 @@ func newSelectRow(p *Program, tables []*LookupTable, counts *selectCounts) *sele
 	}
 	if !p.Grouped {
 		r.output = newProjection(p, r.calc)
+		key := p.keyColumn()
+		r.copiesKey = key != nil && key.Op == OpMeta && key.Name == MetaKey && key.Table == 0
+		r.keysByValue = p.KeysByValue()
+		r.compileOwnConditions()
 	}
 	return r
 }
@@ -133,6 +142,10 @@ func (r *selectRow) accepts(p *pair) bool {
 
 func (r *selectRow) load(table int, kept []byte) {
 	loadKept(r.values[r.bases[table]:], r.stored[table], kept)
+	if at := r.layouts[table].keySlot; at >= 0 {
+		key := &r.values[r.bases[table]+at]
+		*key = asKey(*key)
+	}
 }
 
 // complete finishes the row that was begun, and reports whether it is wanted.
@@ -185,15 +198,22 @@ func (r *selectRow) checkInputs() {
 
 // lookUp adds the columns of a lookup, or nulls if it finds nothing.
 func (r *selectRow) lookUp(i int) bool {
-	table := len(r.From) + i
-	if key := r.lookups[i].key(); key.kind > Null {
-		r.key = appendAsText(r.key[:0], key)
-		if row, found := r.tables[i].find(r.key); found {
-			r.load(table, row)
-			if r.lookups[i].on() {
-				return true
-			}
+	table, count := len(r.From)+i, &r.counts.lookups[i]
+	var row []byte
+	key, found := r.lookups[i].key(), false
+	if key.kind > Null {
+		row, found = r.findRow(r.tables[i], key)
+	}
+	if found {
+		count.matched = true
+		r.load(table, row)
+		r.counts.watch.seeLookup(i, r.values[r.bases[table]:])
+		if r.lookups[i].on() {
+			return true
 		}
+	} else {
+		count.noteMiss(key, r.key)
+		r.counts.watch.seeLookup(i, nil)
 	}
 	r.load(table, nil)
 	return false
@@ -219,10 +239,16 @@ func newSelectEvaluator(p *Program, tables []*LookupTable, counts *selectCounts)
 
 // evaluateSelect is evaluate for a Program's query.
 func (e *evaluator) evaluateSelect(m *Message) verdict {
+	if e.q.rules.deletes(m) {
+		e.sql.counts.tombstones++
+		return unmatched
+	}
 	if e.why = e.sql.read(e.decoder, m); e.why != nil {
 		return skipped
 	}
-	return e.judgeRow(m)
+	what := e.judgeRow(m)
+	e.sql.counts.watch.seeMessage(0, e.values, what != unmatched)
+	return what
 }
 
 // judgeRow judges the row that was begun. m is nil for a pair.

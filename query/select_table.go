@@ -2,7 +2,6 @@ package query
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -22,6 +21,8 @@ type tableLayout struct {
 	places  map[string]int // of the fields, by their Expr.Name
 	bare    int            // the place of bareColumn, or -1
 	marked  map[int]Path   // by place, the paths that have subscripts; see subscriptMark
+	key     keyLayout
+	keySlot int // of _key, or -1
 
 	// What a join or a lookup stores of a message. It is sorted, so that a statement with the same columns in another
 	// order can use what is stored.
@@ -54,6 +55,10 @@ func newTableLayout(t *Table, n int, format Format, exprs, kept []*Expr) (*table
 		l.leaves = append(l.leaves, leaf)
 		l.markSubscripts(leaf, place)
 		l.columns = append(l.columns, named{place: place, name: leaf.Text})
+	}
+	l.key, l.keySlot = newKeyLayout(&t.Source, format, fields), -1
+	if i := slices.Index(l.metas, MetaKey); i >= 0 {
+		l.keySlot = len(fields.paths) + i
 	}
 	l.bare = -1
 	if place, used := l.places[bareColumn]; used {
@@ -114,17 +119,22 @@ type tableReader struct {
 	stored    []int         // the slots of kept
 	topicText []byte
 	whole     []byte // the message as JSON
+	rules     *rules
+	keys      keyReader
+	keyed     Value // see readKeyFields
+
+	// Of a lookup's table.
+	speller keySpeller
+	spelt   []byte
 }
 
 // newTableReader returns a reader that fills values, which has the layout's size.
-func newTableReader(l *tableLayout, values []Value, counts *columnCounts) *tableReader {
+func newTableReader(l *tableLayout, values []Value, counts *columnCounts, rules *rules) *tableReader {
 	return &tableReader{
 		tableLayout: l, decoder: l.newDecoder(), values: values, counts: counts,
-		stored: l.keptSlots(),
+		stored: l.keptSlots(), rules: rules, keys: keyReader{keyLayout: &l.key},
 	}
 }
-
-var errTombstone = errors.New("it is a tombstone, which has no value")
 
 // read decodes m with d, which is the reader's own decoder or that of the records in one of its files.
 func (r *tableReader) read(d Decoder, m *Message) error {
@@ -132,15 +142,15 @@ func (r *tableReader) read(d Decoder, m *Message) error {
 	r.whole = r.whole[:0]
 	if err := d.Decode(m.Value, found); err != nil {
 		clear(r.values)
-		if m.Tombstone {
-			return errTombstone
-		}
 		return err
 	}
 	if r.bare >= 0 && found[r.bare].kind == Missing {
 		if whole := r.meta(MetaMessage, d, m); whole.kind != JSON || whole.text[0] != '{' {
 			found[r.bare] = whole
 		}
+	}
+	if len(r.key.places) > 0 {
+		r.readKeyFields(m)
 	}
 	r.fields.resolve(found)
 	for i, name := range r.metas {
@@ -155,6 +165,26 @@ func (r *tableReader) read(d Decoder, m *Message) error {
 	return nil
 }
 
+// readTombstone is read for a message without a value.
+func (r *tableReader) readTombstone(m *Message) {
+	clear(r.values)
+	r.readKeyFields(m)
+	r.fields.resolve(r.values)
+	for i, name := range r.metas {
+		if name != MetaMessage {
+			r.values[len(r.fields.paths)+i] = r.meta(name, nil, m)
+		}
+	}
+}
+
+// readKeyFields reads columns such as _key.id, and _key with them.
+func (r *tableReader) readKeyFields(m *Message) {
+	if m.HasKey {
+		r.keyed = r.keys.read(m.Key)
+	}
+	r.keys.fill(r.values, m.HasKey)
+}
+
 func (r *tableReader) meta(name string, d Decoder, m *Message) Value {
 	switch name {
 	case MetaTopic:
@@ -167,10 +197,15 @@ func (r *tableReader) meta(name string, d Decoder, m *Message) Value {
 	case MetaTime:
 		return timeOfMs(int64(min(m.TimeMs, 1<<63-1)))
 	case MetaKey:
-		if !m.HasKey {
+		switch {
+		case !m.HasKey:
 			return NullValue()
+		case r.rules.former():
+			return StringValue(m.Key)
+		case len(r.key.places) > 0:
+			return r.keyed
 		}
-		return StringValue(m.Key)
+		return r.keys.read(m.Key)
 	}
 	if r.whole = d.AppendJSON(r.whole[:0], rowBytesMax); len(r.whole) > rowBytesMax {
 		return NullValue()

@@ -70,7 +70,7 @@ func (l *tableLoader) loadPage(env *Env, reader Reader, page *scanPage, at *exte
 	at.label(&m)
 	for i, stored := range page.messages {
 		page.get(i, &m)
-		m.Tombstone, m.StoredMs = stored.null, cmp.Or(stored.frameMs, stored.timeMs) // a rocket topic has no frames
+		m.StoredMs = cmp.Or(stored.frameMs, stored.timeMs) // a rocket topic has no frames
 		l.Put(&m)
 	}
 	if at.next-from == uint64(len(page.messages)) {

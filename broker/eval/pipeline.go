@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"slices"
 
 	"ayder/engine"
 	"ayder/netpoll"
@@ -40,6 +41,8 @@ type Executor struct {
 	wholeFromMs  int64 // the event time from which on the state has all messages; noTime: from the beginning
 	writtenMs    int64 // before which a join with another interval has written the rows that come with the watermark
 	saver
+
+	watch query.InputWatch // of this revision
 
 	inputs
 	draft
@@ -86,6 +89,7 @@ type definition struct {
 	grouped     bool // it has windows
 	headers     bool // its filter reads them
 	sql         bool
+	keysByValue bool // see query.Program.KeysByValue
 }
 
 // Failure is why a pipeline cannot go on, whoever runs it.
@@ -191,7 +195,8 @@ func (r *Executor) work(w *Worker) (result Result) {
 		return Result{Letters: r.takeLetters(), More: true}
 	}
 	if r.rebuild != nil {
-		err := r.giveUpRebuild(r.rebuildSome())
+		var err error
+		r.watch.Ignore(func() { err = r.giveUpRebuild(r.rebuildSome()) })
 		return Result{Err: err, More: err == nil}
 	}
 	wasPreparing := r.preparing()
@@ -232,6 +237,7 @@ func (r *Executor) compile(revision uint32, text []byte) (d definition, _ error)
 	switch {
 	case p.statement != nil:
 		d.times, d.sql = p.statement.Select.TimeOptions, true
+		d.keysByValue = p.statement.Select.KeysByValue()
 		d.metered, _ = d.op.(query.Metered)
 	case p.query != nil:
 		d.times, d.headers = p.query.TimeOptions(), p.query.Filter.ReadsHeaders()
@@ -251,6 +257,7 @@ func (r *Executor) compile(revision uint32, text []byte) (d definition, _ error)
 func (r *Executor) use(d definition) {
 	keepTables(d.tables, r.tables)
 	r.definition, r.goal = d, nil
+	r.watch.Follow(d.op)
 	if d.flusher != nil {
 		d.flusher.PauseWhen(r.full)
 	}
@@ -307,6 +314,7 @@ func (r *Executor) follow() error {
 		r.wholeFromMs = pastUnread
 	}
 	d.op.Adopt(r.op)
+	r.watch = query.InputWatch{}
 	r.use(d)
 	r.mustSave = true // a replay finds its definition in the save
 	return nil
@@ -334,6 +342,7 @@ func (r *Executor) discard(watermarkMs [engine.PipelineInputsMax]int64) error {
 		d.windows.StartAt(i, watermarkMs[i])
 	}
 	r.wholeFromMs, r.mustSave = r.pastOfDiscarded(watermarkMs), true
+	r.watch = query.InputWatch{}
 	r.use(d)
 	return nil
 }
@@ -400,8 +409,8 @@ func (r *Executor) release() {
 type Counts struct {
 	query.Counts
 	FirstSkipped [engine.PipelineInputsMax]query.Skip
-	Unusable     [engine.PipelineInputsMax]map[string]int
-	Warnings     []string
+	query.InputReport
+	Warnings []string
 }
 
 // Report is what an executor knows beyond its steps.
@@ -423,12 +432,19 @@ func (r *Executor) Report() (Report, bool) {
 		Counts: Counts{Counts: r.counts, FirstSkipped: r.firstSkipped}, Lost: r.lost, MemoryBytes: r.claim.bytes,
 		WatermarkMs: r.watermark(), WaitsFor: r.waitsFor, Tables: r.reportTables(),
 	}
-	if c, ok := r.op.(query.Counted); ok {
-		report.Counts.Unusable = c.Unusable()
-	}
+	report.Counts.InputReport = r.watch.Report()
 	if w, ok := r.op.(query.Warner); ok {
 		report.Counts.Warnings = w.Warnings()
 	}
-	report.Counts.Warnings = append(report.Counts.Warnings, r.partWarning()...)
+	report.Counts.Warnings = slices.Concat(report.Counts.Warnings, r.partWarning(), r.tombstoneWarning())
 	return report, true
+}
+
+// tombstoneWarning says that deletions do not reach a compacted output.
+func (r *Executor) tombstoneWarning() []string {
+	if !r.keysByValue || r.watch.Tombstones == 0 || !r.env.Engine.Compacted(r.pipe.Spec().Into) {
+		return nil
+	}
+	return []string{"tombstones delete no rows of its output, because its column _key needs a message's value; " +
+		"leave that column out, or make it of the message's key, as in _key.id AS _key"}
 }

@@ -15,23 +15,24 @@ import (
 // stampsShift turns record.Stamps into the two lowest bits.
 const stampsShift = 4
 
-// appendNotes appends that to a record, and marks its first byte if there are notes. Only a save has the first skipped
-// messages, since a replay finds the later ones again, and only a step has the refused schemas.
+// appendNotes appends that to a record, and marks its first byte if there are notes. A save always has: only it has the
+// watch and the first skipped messages, since a replay brings them up to date. Only a step has the refused schemas.
 func (r *Executor) appendNotes(b []byte, save bool) []byte {
 	sources, latest := r.sources[:len(r.pipe.Spec().Inputs)], r.latest()
-	noted := (r.windows != nil && max(r.wholeFromMs, r.writtenMs) != noTime) || (!save && r.refused != nil)
+	noted := save || (r.windows != nil && max(r.wholeFromMs, r.writtenMs) != noTime) || r.refused != nil
 	for i := range sources {
 		s := &sources[i]
 		b = append(b, byte(s.stamps>>stampsShift), 0, 0)
-		noted = noted || s.reachedMs > latest[i] || len(s.ahead) > 0 || s.leadMs > pipeLeadMsMin ||
-			(save && r.firstSkipped[i].Reason != "")
+		noted = noted || s.reachedMs > latest[i] || len(s.ahead) > 0 || s.leadMs > pipeLeadMsMin
 	}
 	if !noted || !r.env.Upgraded() {
 		return b
 	}
 	b[0] |= recordNoted
 	b = binary.AppendVarint(binary.AppendVarint(b, r.wholeFromMs), r.writtenMs)
-	if !save {
+	if save {
+		b = r.watch.AppendState(b)
+	} else {
 		b = binary.AppendUvarint(b, uint64(len(r.refused)))
 		for _, id := range r.refused {
 			b = binary.AppendUvarint(b, uint64(id))
@@ -71,7 +72,9 @@ func (r *Executor) readNotes(d *codec.Reader, kind byte) {
 	}
 	r.wholeFromMs, r.writtenMs = d.Varint(), d.Varint()
 	save := kind&^recordNoted == recordSave
-	if !save {
+	if save {
+		r.watch.ReadState(d)
+	} else {
 		for range min(d.Uvarint(), uint64(d.Len())) {
 			r.refused = append(r.refused, uint32(d.Uvarint()))
 		}

@@ -12,7 +12,7 @@ import (
 type pipeRow struct {
 	key, headers, value, end int
 	timeMs                   uint64
-	hasKey                   bool
+	hasKey, tombstone        bool
 }
 
 const pipeRowBytes = 48
@@ -26,6 +26,9 @@ var (
 
 // takeRow adds a row to the step, unless it was written before or cannot be.
 func (r *Executor) takeRow(row query.Row) {
+	if row.Tombstone && !r.needsKeys { // it would delete nothing there
+		return
+	}
 	r.emitted++
 	if r.rebuild != nil {
 		return
@@ -68,7 +71,7 @@ func (r *Executor) rowSpace() int {
 }
 
 func (r *Executor) keepRow(row *query.Row, hasKey bool) {
-	at := pipeRow{key: len(r.arena), timeMs: row.TimeMs, hasKey: hasKey}
+	at := pipeRow{key: len(r.arena), timeMs: row.TimeMs, hasKey: hasKey, tombstone: row.Tombstone}
 	if hasKey {
 		r.arena = append(r.arena, row.Key...)
 	}
@@ -114,7 +117,7 @@ func (r *Executor) addRows(s *Step) {
 	s.Rows = make([]record.Record, len(r.rows))
 	for i, row := range r.rows {
 		s.Rows[i] = record.Record{
-			TimeMs: row.timeMs, HasKey: row.hasKey, Key: arena[row.key:row.headers:row.headers],
+			TimeMs: row.timeMs, HasKey: row.hasKey, Null: row.tombstone, Key: arena[row.key:row.headers:row.headers],
 			Headers: arena[row.headers:row.value:row.value], Value: arena[row.value:row.end:row.end],
 		}
 	}

@@ -263,6 +263,8 @@ func (r *Executor) push(c *pipeCursor, action journalAction) (late, skipped bool
 		r.addLetter(c, "late")
 	} else if why != nil {
 		r.noteSkipped(c, why)
+	} else if m.Tombstone {
+		r.watch.Tombstones++
 	}
 	return late, why != nil, err
 }

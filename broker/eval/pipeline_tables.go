@@ -112,6 +112,9 @@ func (r *Executor) loadTables() (ready bool, err error) {
 		if err != nil {
 			return false, err
 		}
+		if t.Outdated() {
+			t.restart()
+		}
 		if !r.loading || t.topic == nil || t.topic.ID() != topic.ID() {
 			t.aim(r.env, topic)
 		}

@@ -65,12 +65,14 @@ func NewPlan(env *Env, d Definition, checkSchema func(*engine.Schema) error) (*P
 		}
 	}
 	for _, s := range p.Reads() {
-		if s.Decode == nil || s.Decode.SchemaID == nil {
-			continue
-		}
-		if named := env.Engine.SchemaByID(*s.Decode.SchemaID); named != nil {
-			if err := checkSchema(named); err != nil {
-				return nil, err
+		for _, d := range []*query.Decode{s.Decode, s.Keys} {
+			if d == nil || d.SchemaID == nil {
+				continue
+			}
+			if named := env.Engine.SchemaByID(*d.SchemaID); named != nil {
+				if err := checkSchema(named); err != nil {
+					return nil, err
+				}
 			}
 		}
 	}

@@ -48,7 +48,7 @@ func (q queryEvaluation) answer(t *Task, w *Worker) ([]byte, error) {
 	b = strconv.AppendInt(b, int64(found.Scanned), 10)
 	b = jsonscan.AppendUintMember(b, "matched", uint64(found.Matched))
 	b = jsonscan.AppendUintMember(b, "skipped", uint64(found.Skipped))
-	b = found.Fields.AppendMembers(b, "")
+	b = found.Fields.AppendMembers(query.AppendTombstones(b, found.Tombstones), "")
 	b = append(found.FirstSkipped.AppendMember(b, "first_skipped"), '}')
 	b = appendTruncated(b, found.Truncated, found.TruncatedBy)
 	return b, nil

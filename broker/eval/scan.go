@@ -343,7 +343,7 @@ func (p *scanPage) get(i int, m *query.Message) {
 	e := &p.messages[i]
 	m.Offset = e.offset
 	m.TimeMs = e.timeMs
-	m.HasKey = e.hasKey
+	m.HasKey, m.Tombstone = e.hasKey, e.null
 	m.Key, m.Value = p.bytes[e.key:e.value:e.value], p.bytes[e.value:e.headers:e.headers]
 	m.Headers = m.Headers[:0]
 	for rest := p.bytes[e.headers:e.end]; len(rest) > 0; {

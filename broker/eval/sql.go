@@ -95,7 +95,11 @@ func (s *Statement) program(lookup schema.Lookup) (*query.Program, error) {
 		if err != nil {
 			return nil, s.ErrorAt(t.At, problem.BadQuery.With("%s", optionNames.Replace(err.Error())))
 		}
-		formats = append(formats, f)
+		keys, err := keyFormatOf(t, lookup)
+		if err != nil {
+			return nil, s.ErrorAt(t.At, problem.BadQuery.With("%s", keyOptionNames.Replace(err.Error())))
+		}
+		formats = append(formats, query.KeyedFormat{Format: f, Keys: keys})
 	}
 	p, err := s.Select.Compile(formats)
 	return p, s.located(err)
@@ -113,6 +117,16 @@ func formatOf(t *query.Table, lookup schema.Lookup) (query.Format, error) {
 	}
 	return f, err
 }
+
+// keyFormatOf is formatOf for the table's keys.
+func keyFormatOf(t *query.Table, lookup schema.Lookup) (query.Format, error) {
+	if t.Keys == nil || t.Keys.Type == query.KeysAsText || t.Keys.Type == query.KeysAsInteger {
+		return schema.Detect(lookup), nil
+	}
+	return schema.Compile(t.Keys, lookup)
+}
+
+var keyOptionNames = strings.NewReplacer("decode.type", "key_format", "decode.", "key_", "decode: ", "keys: ")
 
 func namesFormat(t *query.Table) bool {
 	return t.Decode != nil && (t.Decode.Type != "" || t.Decode.Encoding != "")
