@@ -85,6 +85,9 @@ func (b *binder) lookup(table int, on []*query.Expr) {
 			}
 		}
 	}
+	if b.lookupByFields(table, on) {
+		return
+	}
 	b.fail(t.on.at, "JOIN TABLE finds a row by its message's key: write ON %s = ...", b.qualified(table, query.MetaKey))
 }
 

@@ -137,7 +137,7 @@ func (b *binder) column(n *node, s scope) *query.Expr {
 	if table >= s.tables {
 		b.fail(n.at, "%s is joined only after this condition", spell(b.tables[table].Name))
 	}
-	if first := steps[0].name; slices.Contains(metaNames, first) {
+	if first := steps[0].name; slices.Contains(metaNames, first) && (first != query.MetaKey || len(steps) == 1) {
 		if len(steps) > 1 {
 			b.fail(n.at, "%s is the message's own, and has no members or elements", first)
 		}

@@ -63,7 +63,7 @@ func (b *binder) jsonOption(o option, into any, example string) {
 
 func (b *binder) tableOptions(s *query.Source, options []option) {
 	var d query.Decode
-	b.setOptions(options, map[string]func(option){
+	b.setOptions(options, b.withKeyOptions(s, map[string]func(option){
 		"format": func(o option) {
 			d.Type = strings.TrimSuffix(b.choice(o, "json", "avro", "protobuf", "proto"), "buf")
 		},
@@ -77,7 +77,8 @@ func (b *binder) tableOptions(s *query.Source, options []option) {
 		"time_fields":    func(o option) { b.jsonOption(o, &d.TimeFields, `["created","updated"]`) },
 
 		"allowed_lateness": func(o option) { s.AllowedLatenessMs = new(b.durationMs(o.value, o.text, 0)) },
-	})
+	}))
+	b.checkKeyOptions(s, options)
 	if slices.ContainsFunc(options, func(o option) bool { return o.text != "allowed_lateness" }) {
 		s.Decode = &d
 	}

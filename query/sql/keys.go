@@ -1,0 +1,78 @@
+package sql
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"ayder/query"
+)
+
+// withKeyOptions adds the options that say what a table's keys are.
+func (b *binder) withKeyOptions(s *query.Source, setters map[string]func(option)) map[string]func(option) {
+	keys := func() *query.Decode {
+		if s.Keys == nil {
+			s.Keys = new(query.Decode)
+		}
+		return s.Keys
+	}
+	setters["key_format"] = func(o option) {
+		format := b.choice(o, query.KeysAsText, query.KeysAsInteger, "json", "avro", "protobuf")
+		keys().Type = strings.TrimSuffix(format, "buf")
+	}
+	setters["key_encoding"] = func(o option) { keys().Encoding = b.choice(o, "binary", "confluent") }
+	setters["key_schema"] = func(o option) { keys().SchemaText = b.textOption(o) }
+	setters["key_schema_id"] = func(o option) {
+		keys().SchemaID = new(uint32(b.integer(o.value, o.text, math.MaxUint32)))
+	}
+	setters["key_message"] = func(o option) { keys().Message = b.textOption(o) }
+	return setters
+}
+
+func (b *binder) checkKeyOptions(s *query.Source, options []option) {
+	for _, o := range options {
+		ofSchema := strings.HasPrefix(o.text, "key_") && o.text != "key_format"
+		if b.err == nil && ofSchema && s.Keys.Type != "avro" && s.Keys.Type != "proto" {
+			b.fail(o.at, "%s needs key_format = 'avro' or 'protobuf'", o.text)
+		}
+	}
+}
+
+// lookupByFields makes a lookup of conditions such as t._key.id = x, and reports whether there are some.
+func (b *binder) lookupByFields(table int, on []*query.Expr) bool {
+	var fields []query.Column
+	var others []*query.Expr
+	var leaf *query.Expr
+	for _, e := range on {
+		field, value := b.comparedKeyField(table, e)
+		same := func(f query.Column) bool { return f.Name == field.KeyPath()[0] }
+		if field == nil || slices.ContainsFunc(fields, same) {
+			others = append(others, e)
+			continue
+		}
+		fields, leaf = append(fields, query.Column{Name: field.KeyPath()[0], Expr: value}), field
+	}
+	l := query.Lookup{KeyFields: fields, Left: b.syntax.tables[table].left}
+	switch len(fields) {
+	case 0:
+		return false
+	case 1: // the table has the row under the field's value, whatever its name is
+		isNull := &query.Expr{Op: "is null", Args: []*query.Expr{leaf}, Text: leaf.Text, At: leaf.At}
+		others = append(others, &query.Expr{Op: "not", Args: []*query.Expr{isNull}, Text: leaf.Text, At: leaf.At})
+		l.Key, l.KeyFields = fields[0].Expr, nil
+	}
+	l.On = allOf(others)
+	b.plan.Lookups = append(b.plan.Lookups, l)
+	return true
+}
+
+// comparedKeyField takes apart an equality of a field of the table's key with something of the tables before it.
+func (b *binder) comparedKeyField(table int, e *query.Expr) (field, value *query.Expr) {
+	for side := 0; side < 2 && e.Op == "="; side++ {
+		field, value = e.Args[side], e.Args[1-side]
+		if field.Table == table && len(field.KeyPath()) == 1 && b.facts[value].tables < 1<<table {
+			return field, value
+		}
+	}
+	return nil, nil
+}
