@@ -52,6 +52,9 @@ type SQLStats struct {
 	Skipped  int64            // they do not decode, or lack a time that is needed
 	Missing  map[string]int64 // by column, those that lack it
 	Unusable map[string]int64 // by expression, how often a value's type did not fit, which gave NULL
+
+	Missed     map[string]int64 // by the name of a JOIN TABLE, how often it had no row for a key
+	Tombstones int64            // they have no value, and are in no row
 }
 
 // Decode stores the rows in a slice, such as one of structs, as [json.Unmarshal] does.

@@ -43,6 +43,7 @@ func (r *Rows) AppendStats(b []byte) []byte {
 	b = strconv.AppendInt(append(b, `"stats":{"scanned":`...), int64(r.Scanned), 10)
 	b = jsonscan.AppendUintMember(b, "matched", uint64(r.Matched))
 	b = jsonscan.AppendUintMember(b, "skipped", uint64(r.Skipped))
+	b = r.counts.inputCounts.appendMembers(b)
 	b = appendCounts(b, "missing", r.counts.missingByText())
 	b = appendCounts(b, "unusable", r.counts.unusableByText())
 	return append(r.FirstSkipped.AppendMember(b, "first_skipped"), '}')
@@ -250,6 +251,9 @@ func (r *selectRun) addPair(p *pair) error {
 }
 
 func (r *selectRun) finish() (*Rows, error) {
+	if err := r.sql.checkLookups(); err != nil {
+		return nil, err
+	}
 	if r.groups != nil {
 		if err := r.showGroups(); err != nil {
 			return nil, err
@@ -368,6 +372,7 @@ func (r *Rows) warn() {
 }
 
 func (r *Rows) warnOfTables(row *selectRow) {
+	r.Warnings = append(r.Warnings, row.lookupWarnings()...)
 	for i, t := range row.tables {
 		name, stats := row.Lookups[i].Name, t.Stats()
 		if stats.Keyless > 0 {

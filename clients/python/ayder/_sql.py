@@ -30,6 +30,8 @@ class SQLStats:
     skipped: int = 0  # They do not decode, or lack a time that is needed.
     missing: dict[str, int] = field(default_factory=dict)  # By column, those that lack it.
     unusable: dict[str, int] = field(default_factory=dict)  # By expression, how often a value's type did not fit.
+    missed: dict[str, int] = field(default_factory=dict)  # By the name of a JOIN TABLE, how often it had no row.
+    tombstones: int = 0  # They have no value, and are in no row.
 
 
 @dataclass

@@ -31,6 +31,10 @@ export interface SQLStats {
   missing: Record<string, number>;
   /** By expression, how often a value's type did not fit, which gave NULL. */
   unusable: Record<string, number>;
+  /** By the name of a JOIN TABLE, how often it had no row for a key. */
+  missed: Record<string, number>;
+  /** They have no value, and are in no row. */
+  tombstones: number;
 }
 
 /** Has the rows of a SELECT, or the name of the pipeline that was created, replaced or dropped. */
@@ -106,9 +110,10 @@ function checkParam(param: unknown, what: string): void {
 
 function toResult<Row>(wire: WireResult<Row>): SQLResult<Row> {
   const { columns = [], rows = [], warnings = [], truncated_by: truncatedBy, name: pipeline } = wire;
-  const { scanned = 0, matched = 0, skipped = 0, missing = {}, unusable = {} } = wire.stats ?? {};
+  const { scanned = 0, matched = 0, skipped = 0, missing = {}, unusable = {}, missed = {}, tombstones = 0 } = wire.stats ?? {};
+  const stats = { scanned, matched, skipped, missing, unusable, missed, tombstones };
   if (wire.deleted_topics) warnings.push(`topics were deleted during the query: ${wire.deleted_topics.join(", ")}`);
-  return { columns, rows, stats: { scanned, matched, skipped, missing, unusable }, warnings, truncatedBy, pipeline };
+  return { columns, rows, stats, warnings, truncatedBy, pipeline };
 }
 
 function explain(error: unknown): never {
