@@ -34,12 +34,15 @@ func (r *pipelines) stopped() (all []StoppedPipeline) {
 // CanSee reports whether the token may know of a pipeline.
 func (c *Call) CanSee(p *engine.Pipeline) bool { return !c.HasPrefix() || c.canAccessPipeline(p) }
 
-// PipelineWarning is a pipeline that has recently dropped messages, or may soon lack memory.
+// PipelineWarning is a pipeline that has recently dropped messages, has other input than it needs, or may soon lack
+// memory.
 type PipelineWarning struct {
 	*engine.Pipeline
 	PipelineRun
 	Late, Skipped, Lost uint64 // in all; 0 if none was recent
 	Overtaken           uint64 // of those lost, the ones that it has not come to, because it is not reading
+
+	Changes []string // of its input
 }
 
 // PipelineWarnings returns those of all tokens, by name. It visits every partition that pipelines read.
@@ -48,7 +51,7 @@ func (b *Broker) PipelineWarnings() (found []PipelineWarning, _ error) {
 	defer cancel()
 	all, err := c.Pipelines()
 	for i := range all {
-		if w := all[i].warning(netpoll.Now()); w.Late+w.Skipped+w.Lost > 0 || w.Memory.NearLimit {
+		if w := all[i].warning(netpoll.Now()); w.Late+w.Skipped+w.Lost > 0 || w.Changes != nil || w.Memory.NearLimit {
 			found = append(found, w)
 		}
 	}
@@ -58,6 +61,9 @@ func (b *Broker) PipelineWarnings() (found []PipelineWarning, _ error) {
 func (s *PipelineStatus) warning(now int64) PipelineWarning {
 	w := PipelineWarning{Pipeline: s.Pipeline, PipelineRun: s.PipelineRun}
 	recent := func(at int64) bool { return at != 0 && now-at < int64(LossRecent) }
+	if s.Counts != nil {
+		w.Changes = s.Counts.Changes
+	}
 	if s.Counts != nil && recent(s.LateAt) {
 		w.Late = s.Counts.Late
 	}
@@ -71,6 +77,19 @@ func (s *PipelineStatus) warning(now int64) PipelineWarning {
 		w.Lost = s.Progress.Lost + w.Overtaken
 	}
 	return w
+}
+
+// warnOfChanges logs that the input is no longer what the pipeline needs, at most once in lossesLogEvery. It leaves out
+// what has changed, since that may quote a key.
+func (p *pipeline) warnOfChanges(now *eval.Counts) {
+	at := p.loop.net.Now()
+	if len(now.Changes) <= len(p.report.Counts.Changes) ||
+		(p.changeWarnedAt != 0 && at-p.changeWarnedAt < int64(lossesLogEvery)) {
+		return
+	}
+	p.changeWarnedAt = at
+	p.loop.broker.options.Logger.Warn("pipeline has other input than it needs; see ayder pipeline describe",
+		"pipeline", p.Spec().Name)
 }
 
 // warnOfDrops logs the counts if one has grown since the last warning, at most once in lossesLogEvery.

@@ -61,7 +61,7 @@ type pipelineReport struct {
 // dropTimes outlast a failure, so that resuming a pipeline does not hide what it has dropped.
 type dropTimes struct {
 	lateAt, skippedAt, lostAt int64
-	warnedAt                  int64 // in the log
+	warnedAt, changeWarnedAt  int64 // in the log
 }
 
 // takeReport is called while the loop has the executor.
@@ -78,6 +78,7 @@ func (p *pipeline) takeReport() {
 	note(&p.lateAt, p.report.Counts.Late, now.Counts.Late)
 	note(&p.skippedAt, p.report.Counts.Skipped, now.Counts.Skipped)
 	note(&p.lostAt, p.report.Lost, now.Lost)
+	p.warnOfChanges(&now.Counts)
 	p.report = now
 	p.counted, p.current = true, true
 	p.warnOfDrops()

@@ -219,6 +219,10 @@ type pipelineSummary struct {
 	Unusable      map[string]int `json:"unusable,omitempty"`
 	LeftUnusable  map[string]int `json:"left_unusable,omitempty"`
 	RightUnusable map[string]int `json:"right_unusable,omitempty"`
+	Missing       map[string]int `json:"missing,omitempty"`
+	Missed        map[string]int `json:"missed,omitempty"`
+	Tombstones    uint64         `json:"tombstones,omitempty"`
+	InputChanges  []string       `json:"input_changes,omitempty"`
 }
 
 // skip is the JSON form of a query.Skip.
@@ -240,6 +244,8 @@ func summarizePipeline(p *broker.PipelineStatus) pipelineSummary {
 		s.Scanned = &c.Scanned
 		s.Skipped = &c.Skipped
 		s.Late = &c.Late
+		s.Missing, s.Missed = c.Missing, c.Missed
+		s.Tombstones, s.InputChanges = c.Tombstones, c.Changes
 		if len(p.Spec().Inputs) == 1 {
 			s.FirstSkipped, s.Unusable = skip(c.FirstSkipped[0]), c.Unusable[0]
 		} else {
@@ -323,10 +329,13 @@ func DescribePipeline(r *Request) (any, error) {
 	return a, nil
 }
 
-// describeWarnings are the likely mistakes in a SQL pipeline.
+// describeWarnings are the changes of a pipeline's input, and the likely mistakes in its SQL.
 func describeWarnings(p *broker.PipelineStatus) (all []string) {
+	if p.Counts != nil {
+		all = slices.Concat(p.Counts.Changes, p.Counts.Doubts)
+	}
 	if !eval.IsSQL(p.Spec().Text) {
-		return nil
+		return all
 	}
 	for source, in := range p.Spec().Inputs {
 		reads := func(s broker.InputStatus) bool { return s.Source == source }

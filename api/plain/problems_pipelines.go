@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"ayder/broker"
 	"ayder/broker/eval"
@@ -83,6 +84,9 @@ func optionsOf(p *engine.Pipeline) pipelineOptions {
 	return pipelineOptions{"window.allowed_lateness_ms", "window.idle_timeout_ms", "decode or window.ts_field"}
 }
 
+// changesShownMax is how many changes of its input a pipeline's problem names.
+const changesShownMax = 5
+
 func pipelineWarnings(w *broker.PipelineWarning) (all []health.Problem) {
 	name := w.Spec().Name
 	add := func(kind health.Kind, advice, format string, args ...any) {
@@ -109,6 +113,15 @@ func pipelineWarnings(w *broker.PipelineWarning) (all []health.Problem) {
 	if w.Lost > 0 {
 		add(health.PipelineLoss, lossAdvice(w), "has lost messages that were deleted before it read them: %d in all",
 			w.Lost)
+	}
+	if n := len(w.Changes); n > 0 {
+		more := ""
+		if n > changesShownMax {
+			more = fmt.Sprintf("; ayder pipeline describe shows %d more", n-changesShownMax)
+		}
+		add(health.PipelineInput, "fix the producer, or change the pipeline (ayder pipeline replace); if the input is "+
+			"as it should be, replace the pipeline with --discard-windows, so that it learns anew what to expect",
+			"has other input than it needs: %s%s", strings.Join(w.Changes[:min(n, changesShownMax)], "; "), more)
 	}
 	if m := w.Memory; m.NearLimit && !w.Spec().Paused {
 		of := "the memory for pipelines"

@@ -160,6 +160,9 @@ func observePipelines(r *Request, s *metrics.Sample) error {
 		}
 		if c := p.Counts; c != nil {
 			m.Late, m.Skipped = c.Late, c.Skipped
+			m.Unusable = sumOf(c.Unusable[0]) + sumOf(c.Unusable[1])
+			m.Missing, m.Missed = sumOf(c.Missing), sumOf(c.Missed)
+			m.InputChanged = len(c.Changes) > 0
 		}
 		s.Pipelines = append(s.Pipelines, m)
 	}

@@ -232,6 +232,14 @@ groups:
           summary: "{{ $value }} messages were deleted while the pipeline {{ $labels.pipeline }} was not reading"
           description: Resume it, or remove what holds it up, or keep messages longer.
 
+      - alert: AyderPipelineInputChanged
+        expr: max by (member_of, pipeline) (ayder_pipeline_input_changed) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The pipeline {{ $labels.pipeline }} has other input than it needs"
+          description: A field is gone or has another type, or a lookup finds no rows. The command ayder doctor names it.
+
       - alert: AyderPipelineMemory
         expr: ayder_pipelines_memory_bytes / (ayder_pipelines_memory_limit_bytes > 0) >= 0.8
         for: 5m

@@ -86,6 +86,21 @@ tests:
             exp_annotations: {summary: "The pipeline sums has dropped messages as lost: 3 in all", description: *dropped}
       - {eval_time: 2h, alertname: AyderPipelineDropsMessages}
 
+  - name: a field of a pipeline is gone for a while, which only the leader knows
+    interval: 1m
+    input_series:
+      - {series: 'ayder_pipeline_input_changed{instance="a",pipeline="sums"}', values: 0 1x5 0x5}
+      - {series: 'ayder_pipeline_input_changed{instance="b",pipeline="sums"}', values: 0x12}
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: AyderPipelineInputChanged
+        exp_alerts:
+          - exp_labels: {severity: warning, pipeline: sums}
+            exp_annotations:
+              summary: The pipeline sums has other input than it needs
+              description: A field is gone or has another type, or a lookup finds no rows. The command ayder doctor names it.
+      - {eval_time: 9m, alertname: AyderPipelineInputChanged}
+
   - name: the pipelines near their memory budget
     interval: 1m
     input_series:

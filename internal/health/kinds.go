@@ -60,6 +60,7 @@ const (
 	Unchecked      Kind = "unchecked"
 
 	PipelineLoss        Kind = "pipeline_loss"
+	PipelineInput       Kind = "pipeline_input"
 	PipelineMemory      Kind = "pipeline_memory"
 	PipelineRights      Kind = "pipeline_rights"
 	PipelineDeadLetters Kind = "pipeline_dead_letters"
@@ -132,6 +133,7 @@ var Kinds = []KindInfo{
 	{Runner, Warning, ScopeOther, false},
 	{Pipeline, Warning, ScopeOther, false},
 	{PipelineLoss, Warning, ScopeOther, false},
+	{PipelineInput, Warning, ScopeOther, false},
 	{PipelineMemory, Warning, ScopeOther, false},
 	{PipelineRights, Warning, ScopeOther, false},
 	{RepeatedCommit, Warning, ScopeOther, false},

@@ -217,6 +217,9 @@ type Pipeline struct {
 	HeldUp, Paused                   bool
 	Late, Skipped, Lost, LostPending uint64 // messages
 	MemoryBytes                      int64
+
+	Unusable, Missing, Missed int // values, fields and lookups
+	InputChanged              bool
 }
 
 // QueueGroup is where the messages of a queue group are, and what has happened to them since it was created.

@@ -261,3 +261,18 @@ func TestAPatternThatNewRoutesHaveSplitIsAProblem(t *testing.T) {
 		}
 	}
 }
+
+func TestAChangeOfAPipelinesInputIsAProblemUntilItIsReplaced(t *testing.T) {
+	s, c := startForPipelines(t, "in")
+	c.expect(201, `POST /broker/sql CREATE PIPELINE hot INTO out AS SELECT * FROM "in" WHERE temp > 80`)
+	c.expect(200, "POST /broker/topics/in/produce-ndjson "+strings.Repeat(`{"temp":95}`+"\n", 100)+
+		strings.Repeat(`{"celsius":95}`+"\n", 30)+`{"temp":"95"}`)
+	awaitProblems(t, s.Addr, "pipeline_input single the pipeline hot has other input than it needs: "+
+		"the field temp was a number, and is now missing or null")
+	c.awaitText("GET /broker/pipelines/hot", `"unusable":{"temp":1},"missing":{"temp":30},"input_changes":["the field`)
+	c.awaitText("GET /metrics", `ayder_pipeline_missing_fields_total{pipeline="hot"} 30`,
+		`ayder_pipeline_unusable_values_total{pipeline="hot"} 1`, `ayder_pipeline_input_changed{pipeline="hot"} 1`)
+	connectWith(t, s.Addr, "other").expectText(200, "GET /admin/problems", `"healthy":true`)
+	c.expect(200, `POST /broker/sql CREATE OR REPLACE PIPELINE hot INTO out AS SELECT * FROM "in" WHERE celsius > 80`)
+	awaitProblems(t, s.Addr)
+}

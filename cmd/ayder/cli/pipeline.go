@@ -87,6 +87,8 @@ func pipelineDescribe(*pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, args []string) error {
 		var p struct {
 			unusable
+			Missing, Missed  map[string]int
+			Tombstones       uint64
 			WaitingFor       string `json:"waiting_for"`
 			LostPending      uint64 `json:"lost_pending"`
 			PositionsOmitted int    `json:"positions_omitted"`
@@ -99,6 +101,13 @@ func pipelineDescribe(*pflag.FlagSet) func(*session, []string) error {
 			return err
 		}
 		s.noteUnusable(p.unusable)
+		if s.tables {
+			s.noteCounts("field %q is missing in %d of the messages", p.Missing)
+			s.noteCounts("the lookup in %q has found no row for %d of the messages", p.Missed)
+		}
+		if p.Tombstones > 0 && s.tables {
+			s.notice("%d of the messages are tombstones", p.Tombstones)
+		}
 		for _, w := range p.Warnings {
 			s.warn("%s", escapeControls(w))
 		}

@@ -132,10 +132,14 @@ type unusable struct {
 // noteUnusable warns of the fields whose values have made a result incomplete or wrong.
 func (s *session) noteUnusable(u unusable) {
 	for _, counts := range []map[string]int{u.Fields, u.Left, u.Right} {
-		for _, field := range slices.Sorted(maps.Keys(counts)) {
-			s.notice("field %q has the wrong type in %d of the messages, such as text in place of a number",
-				field, counts[field])
-		}
+		s.noteCounts("field %q has the wrong type in %d of the messages, such as text in place of a number", counts)
+	}
+}
+
+// noteCounts gives a notice for each name and its count.
+func (s *session) noteCounts(format string, counts map[string]int) {
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		s.notice(format, name, counts[name])
 	}
 }
 

@@ -21,6 +21,7 @@ function trouble(p) {
   return [
     p.reason && p.state !== 'paused' && `It ${p.state === 'failed' ? 'has failed' : 'waits'}: ${p.reason}.`,
     p.skipped > 0 && `It skipped ${plural(p.skipped, 'message')}${first ? `, first offset ${first.offset} of partition ${first.partition}${first.topic ? ` of ${first.topic}` : ''}: ${first.reason}` : ''}.`,
+    ...(p.input_changes ?? []).map((change) => `Its input is not what it needs: ${change}.`),
     ...wrongTypes(p),
     p.late > 0 && `Too late for their windows: ${plural(p.late, 'message')}.`,
     lost > 0 && `Deleted before it could read them: ${plural(lost, 'message')}.`,
@@ -92,11 +93,12 @@ async function showPipeline({ main, signal, say }, name) {
     errors.hidden = !errors.textContent;
     facts.update({
       Read: countOrUnknown(p.scanned), Skipped: countOrUnknown(p.skipped), Late: countOrUnknown(p.late),
+      Tombstones: count(p.tombstones ?? 0), 'Missing fields': byName(p.missing), 'Missed lookups': byName(p.missed),
       'Dead letters': p.spec.dead_letter_topic ?? 'none', Watermark: p.watermark_ms == null ? 'none' : dateTime(p.watermark_ms),
       Memory: bytes(p.memory_bytes), 'Uncompressed state': bytes(p.state_bytes),
     });
     text(definition, p.spec.sql ? statementOf(p.spec) : layOut(p.spec.query ?? p.spec.join));
-    text(warnings, (p.warnings ?? []).map((w) => `Warning: ${w}`).join('\n'));
+    text(warnings, (p.warnings ?? []).filter((w) => !p.input_changes?.includes(w)).map((w) => `Warning: ${w}`).join('\n'));
     warnings.hidden = !warnings.textContent;
     tables.update((p.tables ?? []).map((t, place) => ({ ...t, place })));
     tablesPanel.hidden = !p.tables?.length;
@@ -108,6 +110,8 @@ async function showPipeline({ main, signal, say }, name) {
     ignoredPanel.hidden = !p.ignored?.length;
   });
 }
+
+const byName = (counts = {}) => Object.entries(counts).map(([name, n]) => `${name}: ${count(n)}`).join(', ') || 'none';
 
 const statementOf = ({ sql, params = [] }) => [sql, ...params.map((value, i) => `-- $${i + 1} = ${JSON.stringify(value)}`)].join('\n');
 
