@@ -3634,7 +3634,7 @@ paths:
                           description: >-
                             no_leader, unreachable, log_stopped, damage, disk_full, stalled, not_ready, routes, backup,
                             backup_upkeep, lagging, disk_low, memory_full, stream_memory, series_memory, connection_limit, idempotency, overloaded, elections, slow, certificate, tokens, reload, clock, runner, pipeline, repeated_commit,
-                            pipeline_loss, pipeline_memory, pipeline_rights, pipeline_dead_letters, tier_no_store, tier_failing, tier_paused, tier_late, tier_at_risk, tier_loss, tier_missing, tier_unknown,
+                            pipeline_loss, pipeline_input, pipeline_memory, pipeline_rights, pipeline_dead_letters, tier_no_store, tier_failing, tier_paused, tier_late, tier_at_risk, tier_loss, tier_missing, tier_unknown,
                             tier_damage, tier_expiring, tier_reads_failing, tier_unreachable, tier_eviction_held,
                             link, hand_over, group_full, group_loss, writes_refused, group_at_risk, group_unread, shared_groups, example_token, restored, edge, move, mixed_versions or unchecked. Later versions may add some.
                         severity: {type: string, enum: [critical, warning, notice]}
@@ -4503,6 +4503,8 @@ components:
             skipped: {type: integer, format: int64, description: 'messages that do not decode, or lack a time that is needed'}
             missing: {type: object, additionalProperties: {type: integer, format: int64}, description: 'by column, how many messages lacked it'}
             unusable: {type: object, additionalProperties: {type: integer, format: int64}, description: 'by expression, how often its value had a type that did not fit, and gave NULL'}
+            missed: {type: object, additionalProperties: {type: integer, format: int64}, description: 'by the name of a `JOIN TABLE`, how often it had no row for a key'}
+            tombstones: {type: integer, format: int64, description: 'scanned messages without a value, which are in no row; left out if 0'}
             first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
         warnings: {type: array, items: {type: string}, description: 'likely mistakes, such as a column that no message has'}
         limits: {$ref: '#/components/schemas/QueryLimits'}
@@ -4554,6 +4556,10 @@ components:
         unusable: {$ref: '#/components/schemas/UnusableCounts'}
         left_unusable: {$ref: '#/components/schemas/UnusableCounts'}
         right_unusable: {$ref: '#/components/schemas/UnusableCounts'}
+        missing: {type: object, additionalProperties: {type: integer, format: int64}, description: 'by field, how many messages lacked it. Like `unusable` and the next three, it counts from the last replacement, outlasts restarts and failovers, and is known where the pipeline has run'}
+        missed: {type: object, additionalProperties: {type: integer, format: int64}, description: 'by the name of a `JOIN TABLE`, how often it had no row for a key'}
+        tombstones: {type: integer, format: int64, description: scanned messages without a value}
+        input_changes: {type: array, items: {type: string}, description: 'what the problem `pipeline_input` reports, such as a field that is gone'}
     Source:
       type: object
       additionalProperties: false
@@ -4823,6 +4829,7 @@ components:
             scanned: {type: integer, format: int64}
             matched: {type: integer, format: int64}
             skipped: {type: integer, format: int64, description: 'messages that do not decode, or lack a time that is needed'}
+            tombstones: {type: integer, format: int64, description: 'scanned messages without a value, which are in no row; left out if 0'}
             fields: {$ref: '#/components/schemas/FieldCounts'}
             unusable: {$ref: '#/components/schemas/UnusableCounts'}
             first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
