@@ -31,9 +31,16 @@ func (b *binder) withKeyOptions(s *query.Source, setters map[string]func(option)
 
 func (b *binder) checkKeyOptions(s *query.Source, options []option) {
 	for _, o := range options {
-		ofSchema := strings.HasPrefix(o.text, "key_") && o.text != "key_format"
-		if b.err == nil && ofSchema && s.Keys.Type != "avro" && s.Keys.Type != "proto" {
-			b.fail(o.at, "%s needs key_format = 'avro' or 'protobuf'", o.text)
+		if b.err != nil || !strings.HasPrefix(o.text, "key_") {
+			continue
+		}
+		switch k := s.Keys; {
+		case k.Type != "avro" && k.Type != "proto":
+			if o.text != "key_format" {
+				b.fail(o.at, "%s needs key_format = 'avro' or 'protobuf'", o.text)
+			}
+		case k.SchemaText == "" && k.SchemaID == nil && k.Encoding != "confluent":
+			b.fail(o.at, "such keys need key_schema or key_schema_id; those with Confluent's header need no option")
 		}
 	}
 }
