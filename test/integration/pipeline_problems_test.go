@@ -265,8 +265,9 @@ func TestAPatternThatNewRoutesHaveSplitIsAProblem(t *testing.T) {
 func TestAChangeOfAPipelinesInputIsAProblemUntilItIsReplaced(t *testing.T) {
 	s, c := startForPipelines(t, "in")
 	c.expect(201, `POST /broker/sql CREATE PIPELINE hot INTO out AS SELECT * FROM "in" WHERE temp > 80`)
-	c.expect(200, "POST /broker/topics/in/produce-ndjson "+strings.Repeat(`{"temp":95}`+"\n", 100)+
-		strings.Repeat(`{"celsius":95}`+"\n", 30)+`{"temp":"95"}`)
+	lines := strings.Repeat(`{"temp":95}`+"\n", 100) + strings.Repeat(`{"celsius":95}`+"\n", 30) + `{"temp":"95"}`
+	_, err := c.Do("POST", "/broker/topics/in/produce-ndjson", []byte(lines))
+	testkit.Must(t, err)
 	awaitProblems(t, s.Addr, "pipeline_input single the pipeline hot has other input than it needs: "+
 		"the field temp was a number, and is now missing or null")
 	c.awaitText("GET /broker/pipelines/hot", `"unusable":{"temp":1},"missing":{"temp":30},"input_changes":["the field`)
