@@ -41,4 +41,23 @@ func (d *documentTest) lookups() {
 	})
 	d.call(documentCall{200, "GET", "/broker/pipelines/s", "", ""})
 	d.call(documentCall{200, "DELETE", "/broker/pipelines/s", "", ""})
+	d.changedInput()
+}
+
+// changedInput has a tombstone, a lookup that misses, and a field that goes.
+func (d *documentTest) changedInput() {
+	const lookup = "SELECT n FROM changing JOIN TABLE prices p ON p._key = n"
+	lines := strings.Repeat(`{"value":"{\"n\":1}"}`+"\n", 100) + strings.Repeat(`{"value":"{}"}`+"\n", 20) +
+		`{"key":"k","null":true}`
+	d.call(documentCall{201, "POST", "/broker/topics", `{"name":"changing","partitions":1}`, ""})
+	d.call(documentCall{200, "POST", "/broker/topics/changing/produce-ndjson?envelope=1", lines, ""})
+	d.call(documentCall{200, "POST", "/broker/sql", lookup, ""})
+	d.call(documentCall{200, "POST", "/broker/query", `{"source":{"topic":"changing"}}`, ""})
+	d.call(documentCall{201, "POST", "/broker/sql", "CREATE PIPELINE s INTO sold AS " + lookup, ""})
+	testkit.Eventually(d.T, "it has read all", func() bool {
+		return strings.Contains(string(d.send("GET", "/broker/pipelines/s", "", "").Body), `"tombstones":1`)
+	})
+	d.call(documentCall{200, "GET", "/broker/pipelines", "", ""})
+	d.call(documentCall{200, "GET", "/broker/pipelines/s", "", ""})
+	d.call(documentCall{200, "DELETE", "/broker/pipelines/s", "", ""})
 }
