@@ -31,15 +31,19 @@ type keyLayout struct {
 	places   []int  // of those, among the table's fields
 }
 
-func newKeyLayout(s *Source, format Format, fields *fieldSet) keyLayout {
+// newKeyLayout takes the Keys of the table's source.
+func (t *tableLayout) newKeyLayout(keys *Decode) keyLayout {
 	l := keyLayout{format: JSONFormat()}
-	if keyed, ok := format.(KeyedFormat); ok {
+	if keyed, ok := t.format.(KeyedFormat); ok {
 		l.format = keyed.Keys
 	}
-	if s.Keys != nil {
-		l.declared = s.Keys.Type
+	if keys != nil {
+		l.declared = keys.Type
 	}
-	for place, path := range fields.paths {
+	for place, path := range t.fields.paths {
+		if marked := t.marked[place]; marked != nil {
+			path = marked
+		}
 		if len(path) > 1 && path[0] == MetaKey {
 			l.paths, l.places = append(l.paths, path[1:]), append(l.places, place)
 		}

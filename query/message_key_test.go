@@ -121,6 +121,13 @@ func TestKeysAreDecodedAndTextStaysText(t *testing.T) {
 	}
 }
 
+func TestASubscriptOfAKeyIsThatOfAValue(t *testing.T) {
+	got := runKeyed(t, "SELECT _key[1] AS k FROM t", keyed(`[5,6]`, "{}", `{"0":7,"1":8}`, "{}"), nil)
+	if !strings.HasPrefix(got, `[{"k":5} {"k":8}]`) {
+		t.Error(got)
+	}
+}
+
 func TestAKeyThatIsAnObjectStillServesAsText(t *testing.T) {
 	for _, text := range []string{
 		`SELECT v FROM t WHERE _key LIKE '{"id":%' AND _key = '{"id":7}' AND regexp_extract(_key, '\d') = '7'`,

@@ -68,7 +68,9 @@ func (t *LookupTable) BufferBytes() int { return t.reader.bufferBytes() }
 // DropBuffers drops those, and the message that the decoder still points to.
 func (t *LookupTable) DropBuffers() {
 	r := t.reader // in place, because encode is its method
-	*r = *newTableReader(r.tableLayout, make([]Value, len(r.values)), r.counts, r.rules)
+	rules := r.rules
+	*r = *newTableReader(r.tableLayout, make([]Value, len(r.values)), r.counts)
+	r.rules = rules
 }
 
 func (r *selectRow) bufferBytes() int {

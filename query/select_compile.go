@@ -180,7 +180,7 @@ func (p *Program) checkPerWindow() error {
 // NewTables returns an empty table for each of Lookups.
 func (p *Program) NewTables() (tables []*LookupTable) {
 	for i, l := range p.layouts[len(p.From):] {
-		r := newTableReader(l, make([]Value, l.size()), newColumnCounts(l), nil)
+		r := newTableReader(l, make([]Value, l.size()), newColumnCounts(l))
 		decode, _ := json.Marshal([]*Decode{p.Lookups[i].Decode, p.Lookups[i].Keys}) // they have only texts and numbers
 		t := newLookupTable(r.appendRow, l.keptMeaning()+string(decode))
 		t.reader = r
@@ -198,7 +198,7 @@ func (p *Program) Clock(source int) Clock {
 	if time == nil {
 		return nil
 	}
-	r := newTableReader(layout, make([]Value, layout.size()), nil, p.rules)
+	r := newTableReader(layout, make([]Value, layout.size()), nil)
 	calc := p.newCalculator(r.values, layout.slot, nil)
 	value := calc.value(time)
 	return func(m *Message) (int64, bool) {

@@ -28,7 +28,7 @@ var (
 func newSelectSideReader(s *joinSide, counts *selectCounts) *sideReader {
 	l := s.program.layouts[s.number]
 	side := &selectSide{JoinedSide: &s.program.Join.Sides[s.number], counts: counts}
-	side.reader = newTableReader(l, make([]Value, l.size()), counts.tables[s.number], s.rules)
+	side.reader = newTableReader(l, make([]Value, l.size()), counts.tables[s.number])
 	side.calc = s.program.newCalculator(side.reader.values, l.slot, counts)
 	side.filter = side.calc.testIfAny(side.Filter)
 	if side.Time != nil {

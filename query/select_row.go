@@ -53,7 +53,7 @@ func newSelectRow(p *Program, tables []*LookupTable, counts *selectCounts) *sele
 	r := &selectRow{Program: p, counts: counts, tables: tables, values: make([]Value, p.size())}
 	r.calc = p.newCalculator(r.values, p.slot, counts)
 	if p.Join == nil {
-		r.reader = newTableReader(p.layouts[0], r.values[:p.bases[1]], counts.tables[0], p.rules)
+		r.reader = newTableReader(p.layouts[0], r.values[:p.bases[1]], counts.tables[0])
 	} else {
 		r.on = r.calc.testIfAny(p.Join.On)
 	}

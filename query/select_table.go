@@ -56,7 +56,7 @@ func newTableLayout(t *Table, n int, format Format, exprs, kept []*Expr) (*table
 		l.markSubscripts(leaf, place)
 		l.columns = append(l.columns, named{place: place, name: leaf.Text})
 	}
-	l.key, l.keySlot = newKeyLayout(&t.Source, format, fields), -1
+	l.key, l.keySlot = l.newKeyLayout(t.Keys), -1
 	if i := slices.Index(l.metas, MetaKey); i >= 0 {
 		l.keySlot = len(fields.paths) + i
 	}
@@ -119,7 +119,7 @@ type tableReader struct {
 	stored    []int         // the slots of kept
 	topicText []byte
 	whole     []byte // the message as JSON
-	rules     *rules
+	rules     *rules // for keys; those of a lookup's table are set by its operator
 	keys      keyReader
 	keyed     Value // see readKeyFields
 
@@ -129,10 +129,10 @@ type tableReader struct {
 }
 
 // newTableReader returns a reader that fills values, which has the layout's size.
-func newTableReader(l *tableLayout, values []Value, counts *columnCounts, rules *rules) *tableReader {
+func newTableReader(l *tableLayout, values []Value, counts *columnCounts) *tableReader {
 	return &tableReader{
 		tableLayout: l, decoder: l.newDecoder(), values: values, counts: counts,
-		stored: l.keptSlots(), rules: rules, keys: keyReader{keyLayout: &l.key},
+		stored: l.keptSlots(), rules: l.fields.rules, keys: keyReader{keyLayout: &l.key},
 	}
 }
 
