@@ -121,7 +121,7 @@ func TestMistakesNameTheFlag(t *testing.T) {
 		"topic create t --ttl 7":              `--ttl "7": want a duration like 500ms`,
 		"kv put n k v --ttl 1us":              `--ttl "1us"`,
 		"topic retention t --max-bytes 1,5GB": `--max-bytes "1,5GB": want a size in bytes`,
-		"topic create t --partitions x":       `--partitions "x": want a whole number`,
+		"topic create t --partitions x":       `--partitions "x": must be a non-negative integer`,
 		"consume t --partition 99999999999":   `--partition "99999999999": the number is too large`,
 		"consume t --offset end":              `--offset "end" is not`,
 		"consume t --since 31.1.":             `--since "31.1." is not`,

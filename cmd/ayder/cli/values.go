@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -139,20 +140,16 @@ func unescape(text string) string {
 	})
 }
 
-// flagMistake says what is wrong with a flag. For numbers pflag would quote Go's parsers.
+// flagMistake says what is wrong with a flag. pflag would call an integer that is too large no integer.
 func flagMistake(err error, help string) string {
 	bad, ok := errors.AsType[*pflag.InvalidValueError](err)
 	if !ok {
 		return err.Error()
 	}
 	why, flag := bad.Unwrap().Error(), bad.GetFlag()
-	switch kind := flag.Value.Type(); {
-	case errors.Is(err, strconv.ErrRange):
+	_, asByte := strconv.ParseUint(bad.GetValue(), 10, 8)
+	if strings.Contains(flag.Value.Type(), "int") && errors.Is(asByte, strconv.ErrRange) {
 		why = "the number is too large"
-	case kind == "bool":
-		why = "want true or false"
-	case errors.Is(err, strconv.ErrSyntax):
-		why = "want a whole number, 0 or more"
 	}
 	return "--" + flag.Name + " " + strconv.Quote(bad.GetValue()) + ": " + why + "; " + help
 }
