@@ -45,26 +45,29 @@ func TestSearchShowsRepeatedHeaders(t *testing.T) {
 func TestNumbersAgainstTextAreCounted(t *testing.T) {
 	f := newFixture(t, "auto")
 	f.must("POST", "/broker/topics/t/produce-ndjson", `{"n":1,"s":"9.9"}`+"\n"+`{"n":null,"s":"dry"}`)
-	for part, want := range map[string]string{
-		`"filter":[{"field":"s","op":"gt","value":10}]`:            "map[s:2]",
-		`"filter":[{"not":{"field":"n","op":"in","value":["1"]}}]`: "map[n:1]",
-		`"filter":[{"field":"n","op":"in","value":["1",1]}]`:       "<nil>",
-		`"filter":[{"field":"s","op":"exists"}]`:                   "<nil>",
-		`"aggregate":{"measures":[{"op":"max","field":"s"}]}`:      "map[s:1]",
-
-		`"filter":[{"field":"s","op":"ne","value":"dry"},{"field":"s","op":"gt","value":5}]`: "map[s:1]",
-	} {
-		stats := f.expect(200, "POST", "/broker/query", `{"source":{"topic":"t"},`+part+`}`)["stats"]
-		if fmt.Sprint(stats.(map[string]any)["unusable"]) != want {
-			t.Errorf("%s: %v", part, stats)
-		}
-	}
 	const join = `{"left":{"topic":"t"},"right":{"topic":"t"},"on":{"left_key":"n","right_key":"s"}}`
 	for path, body := range map[string]string{
 		"/broker/search": `{"topic":"t","filter":[{"field":"s","op":"eq","value":1}]}`, "/broker/join": join,
 	} {
 		if _, text, _ := f.raw("POST", path, body); !strings.Contains(string(text), `unusable":{"s":2}`) {
 			t.Errorf("%s: %s", path, text)
+		}
+	}
+	f.expect(400, "POST", "/broker/query", `{"source":{"topic":"t"},"filter":[{"field":"s","op":"gt","value":10}]}`)
+
+	f.must("POST", "/broker/topics/t/produce-ndjson", `{"n":"1","s":7}`) // a query needs one value that it can use
+	for part, want := range map[string]string{
+		`"filter":[{"field":"s","op":"gt","value":10}]`:            "map[s:2]",
+		`"filter":[{"not":{"field":"n","op":"in","value":["1"]}}]`: "map[n:1]",
+		`"filter":[{"field":"n","op":"in","value":["1",1]}]`:       "<nil>",
+		`"filter":[{"field":"s","op":"exists"}]`:                   "<nil>",
+		`"aggregate":{"measures":[{"op":"max","field":"s"}]}`:      "map[s:2]",
+
+		`"filter":[{"field":"s","op":"ne","value":"dry"},{"field":"s","op":"gt","value":5}]`: "map[s:2]",
+	} {
+		stats := f.expect(200, "POST", "/broker/query", `{"source":{"topic":"t"},`+part+`}`)["stats"]
+		if fmt.Sprint(stats.(map[string]any)["unusable"]) != want {
+			t.Errorf("%s: %v", part, stats)
 		}
 	}
 }

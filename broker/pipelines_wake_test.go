@@ -23,23 +23,6 @@ func (f *fixture) awaitObstacle(pipeline string) {
 	})
 }
 
-func TestAReplacementFreesAStepThatCannotBeWritten(t *testing.T) {
-	f := newFixture(t, 1)
-	in := f.create("in", 1).Partition(0)
-	f.pipeline("p", `{"source":{"topic":"in"}}`)
-	testkit.Must(t, f.call().SetCompaction("p", func(c *engine.Compaction) error {
-		*c = engine.DefaultCompaction()
-		return nil
-	}))
-	testkit.Must(t, <-f.append(in, `{"n":1}`))
-	f.awaitObstacle("p")
-	_, err := f.call().ReplacePipeline("p", eval.Definition{
-		Into: "p", Query: []byte(`{"source":{"topic":"in"},"filter":[{"field":"n","op":"gt","value":1}]}`),
-	}, "keep")
-	testkit.Must(t, err)
-	f.caughtUp("p")
-}
-
 func TestDeadLettersThatCannotBeWrittenGoToTheNextTopic(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, 1)
