@@ -123,6 +123,7 @@ var singleCalls = []documentCall{
 		"",
 	},
 	{200, "POST", "/broker/topics/odd/produce?partition=0", `{"n":1e999,"at":"soon"}`, ""},
+	{200, "POST", "/broker/topics/odd/produce?partition=0", `{"n":1,"at":1}`, ""},
 	{
 		200, "POST", "/broker/query",
 		`{"source":` + oddSource + `,"aggregate":{"measures":[{"op":"sum","field":"n"}]}}`, "",
