@@ -35,7 +35,8 @@ type calculator struct {
 
 	texts    []byte // computed for this row; growing it leaves earlier ones where they are
 	textsMax int
-	looked   int // bytes, for this row
+	overlong bool // a row's texts have exceeded textsMax
+	looked   int  // bytes, for this row
 	workMax  int
 
 	// For reuse.
@@ -155,6 +156,7 @@ func (c *calculator) keep(texts []byte) []byte {
 // text is keep for a text of any length.
 func (c *calculator) text(texts []byte) Value {
 	if len(texts) > c.textsMax {
+		c.overlong = true
 		c.looked += c.workMax + 1 // or each function of the row might make as much in vain
 		return unfit
 	}

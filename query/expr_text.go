@@ -237,6 +237,7 @@ func padder(left bool) evalFunc {
 			return StringValue(text[:bytesOfFirst(text, position(args[1]))])
 		}
 		if len(fill) == 0 || n > int64(c.textsMax) {
+			c.overlong = c.overlong || len(fill) > 0
 			return unfit
 		}
 		each := characters(fill)
