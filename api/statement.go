@@ -1,6 +1,8 @@
 package api
 
 import (
+	"bytes"
+
 	"ayder/api/plain"
 	"ayder/api/wire"
 	"ayder/broker"
@@ -53,8 +55,9 @@ func (l *loop) readStatement(x *exchange) error {
 		return wire.TextTooLarge(len(x.body))
 	case x.statement == nil:
 		b := l.server.broker
+		asForm := bytes.HasPrefix(x.req.Lookup("content-type"), []byte("application/x-www-form-urlencoded"))
 		_, err := l.prepareSQL(x, func(k detachedRequest) error {
-			k.statement = plain.ReadStatement(k.body, int64(b.Options().Clock.Now().UnixMilli()))
+			k.statement = plain.ReadStatement(k.body, asForm, int64(b.Options().Clock.Now().UnixMilli()))
 			k.named = newBodyNames(k.statement.Names())
 			return nil
 		})

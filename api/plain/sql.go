@@ -32,7 +32,8 @@ type sqlBody struct {
 }
 
 // ReadStatement takes SQL, or a JSON object with sql and params. It may take long, so it is not for a loop.
-func ReadStatement(body []byte, nowMs int64) *Statement {
+// asForm says that it came with the content type of a form, as from curl.
+func ReadStatement(body []byte, asForm bool, nowMs int64) *Statement {
 	body = textfile.TrimBOM(body)
 	var q sqlBody
 	if !bytes.HasPrefix(bytes.TrimSpace(body), []byte("{")) {
@@ -40,8 +41,15 @@ func ReadStatement(body []byte, nowMs int64) *Statement {
 	} else if err := wire.DecodeJSON(body, &q); err != nil {
 		return &Statement{err: err}
 	}
-	return q.parse(nowMs)
+	s := q.parse(nowMs)
+	if asForm && len(q.SQL) == len(body) && !bytes.ContainsAny(body, "\r\n") && sql.EndsInLineComment(q.SQL) {
+		return &Statement{kind: s.kind, err: errJoinedLines}
+	}
+	return s
 }
+
+var errJoinedLines = problem.BadQuery.With("the statement is one line that ends in a -- comment. curl --data @FILE " +
+	"removes line breaks, so the comment may have swallowed the rest; use --data-binary @FILE, or remove the comment")
 
 // parse goes by the first word of a statement that has a mistake, so that it needs the same rights as without it, and
 // is audited alike.
