@@ -65,9 +65,8 @@ type Source struct {
 	ToTsMs     *uint64 `json:"to_ts_ms"`    // the earliest that is too late
 	Start      string  `json:"start"`       // of a pipeline: "earliest" (also ""), "latest"
 
-	AllowedLatenessMs *int64 `json:"allowed_lateness_ms"` // how far past ToTsMs a partition is read
-	// The range is a query's conditions: Partition need not exist, and without AllowedLatenessMs, a message before
-	// ToTsMs is read however late it was stored.
+	AllowedLatenessMs *int64 `json:"allowed_lateness_ms"` // how far past ToTsMs a partition is read; nil: all
+	// The range is a query's conditions, so Partition need not exist.
 	ExactRange bool `json:"-"`
 	// No message before this offset is wanted. Unlike Offset, it need not be in a partition.
 	LeastOffset uint64 `json:"-"`

@@ -10,13 +10,12 @@ import (
 // timeRange is the timestamps that a source reads: from fromMs, and before toMs.
 //
 // Timestamps need not be in order. The log's index still finds the first message of a range exactly, because it knows
-// which messages are newer than their frames. Nothing tells it how late an old one may be stored, so the end is where
-// a partition has evidently moved on: at seekEndRun messages in a row that are past the range by the allowed lateness,
-// both by their timestamps and by when they were stored. So a clock that is ahead cannot end a range, nor can a few
-// wrong times in an import.
+// which messages are newer than their frames. Nothing tells it how late an old one may be stored, so the rest of the
+// partition is passed over by its timestamps, without copying or decoding a message.
 //
-// That misses a message which was stored even later, so an exact range has no such end. The rest of the partition is
-// passed over by its timestamps, without copying or decoding a message.
+// A source may say how late that is. Then the end is where a partition has evidently moved on: at seekEndRun messages
+// in a row that are past the range by that lateness, both by their timestamps and by when they were stored. So a clock
+// that is ahead cannot end a range, nor can a few wrong times in an import.
 type timeRange struct{ fromMs, toMs uint64 }
 
 var allTimes = timeRange{0, math.MaxUint64}
@@ -57,14 +56,7 @@ func (in *Input) SeekTimes(e *engine.Engine, r Reader, proceed func() error) (er
 	return err
 }
 
-func (in *Input) isExact() bool { return in.source.ExactRange && in.source.AllowedLatenessMs == nil }
-
-func (in *Input) latenessMs() uint64 {
-	if ms := in.source.AllowedLatenessMs; ms != nil {
-		return uint64(*ms)
-	}
-	return seekLatenessMs
-}
+func (in *Input) isExact() bool { return in.source.AllowedLatenessMs == nil }
 
 // skipTo moves on to the next message in a range, or to the end.
 func (s *scan) skipTo(at *extent, times timeRange) (err error) {
@@ -77,7 +69,8 @@ func (s *scan) skipTo(at *extent, times timeRange) (err error) {
 // In imported history and in rocket topics that takes a look at every message. So it stops after seekEndMessages of
 // those, and is called again when the scan gets there: a page of a query does not pay for the pages after it.
 func (s *scan) seekEnd(at *extent) error {
-	pastMs, rest := s.times().toMs+s.latenessMs(), at.between(at.end, at.end+at.unsought, false)
+	pastMs := s.times().toMs + uint64(*s.source.AllowedLatenessMs)
+	rest := at.between(at.end, at.end+at.unsought, false)
 	var first, run, looked uint64
 	last, err := s.seek(rest, pastMs, func(offset, timeMs, storedMs uint64) bool {
 		if min(timeMs, storedMs) < pastMs {

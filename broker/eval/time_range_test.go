@@ -42,10 +42,9 @@ func TestAnExactRangeMissesNoMessage(t *testing.T) {
 		source                      query.Source
 		found, visitsMax, copiedMax int
 	}{
-		{"exact", query.Source{ExactRange: true}, 10*each + 2, 510, 10 + 5*pageSections},
-		{"the JSON form", query.Source{}, 10 * each, 15, 11},
-		{"with lateness", query.Source{ExactRange: true, AllowedLatenessMs: new(int64(minute))}, 10 * each, 15, 11},
-		{"empty", query.Source{ExactRange: true, ToTsMs: new(uint64(from))}, 0, 0, 0},
+		{"exact", query.Source{}, 10*each + 2, 510, 10 + 5*pageSections},
+		{"with lateness", query.Source{AllowedLatenessMs: new(int64(minute))}, 10 * each, 15, 11},
+		{"empty", query.Source{ToTsMs: new(uint64(from))}, 0, 0, 0},
 	} {
 		c.source.FromTsMs = new(uint64(from))
 		if c.source.ToTsMs == nil {

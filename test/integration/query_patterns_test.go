@@ -211,7 +211,7 @@ func TestRowsOfEveryFormatNameTheirTopic(t *testing.T) {
 	}
 }
 
-func TestATimeRangeEndsWhereThePartitionHasMovedOn(t *testing.T) {
+func TestATimeRangeEndsEarlyOnlyIfItsSourceAllowsIt(t *testing.T) {
 	p, s := startPatternTest(t)
 	stamp := func(lines string) string {
 		p.put("t", lines)
@@ -227,7 +227,8 @@ func TestATimeRangeEndsWhereThePartitionHasMovedOn(t *testing.T) {
 	stamp(strings.Repeat("0\n", 100))
 	p.do("POST /broker/topics/t/produce?ts_ms="+from+" 3", "!error")
 	query := fmt.Sprintf(`POST /broker/query {"source":{"topic":"t","from_ts_ms":%s,"to_ts_ms":%s`, from, to)
-	p.do(query+`}}`, `"rows":[1,2]`, `"scanned":2`, `"truncated":false`)
+	p.do(query+`}}`, `"rows":[1,2,3]`, `"scanned":3`, `"truncated":false`)
+	p.do(query+`,"allowed_lateness_ms":"1m"}}`, `"rows":[1,2]`)
 	p.do(query+`,"allowed_lateness_ms":"1h"}}`, `"rows":[1,2,3]`)
 	date := func(ms string) string {
 		n, err := strconv.ParseInt(ms, 10, 64)
@@ -236,7 +237,7 @@ func TestATimeRangeEndsWhereThePartitionHasMovedOn(t *testing.T) {
 	}
 	said, _ := clitest.Run(t, p.addr, "",
 		"search", "--pattern", "*", "--since", date(from), "--before", date(to), "--format=%t=%s,")
-	p.has(said, "t=2,t=1,", "!=0")
+	p.has(said, "t=3,t=2,t=1,", "!=0")
 }
 
 func TestQueriesOfPatternsAreRoutedToOneCluster(t *testing.T) {
