@@ -15,12 +15,14 @@ import (
 type call struct {
 	x            detachedRequest
 	cancel       func()
-	waits        bool        // it is a long poll
-	lingerNs     int64       // how long it has lingered; of a relay, how long it may
-	profiles     bool        // it records the process, so it must not run twice, nor hold up a shutdown
-	lines        bool        // the client accepts lines of progress
-	streaming    bool        // some have been sent
-	awaitsMemory atomic.Bool // the leader's answer waits for memory
+	waits        bool          // it is a long poll
+	lingerNs     int64         // how long it has lingered; of a relay, how long it may
+	profiles     bool          // it records the process, so it must not run twice, nor hold up a shutdown
+	lines        bool          // the client accepts lines of progress
+	streaming    bool          // some have been sent, or a part of the answer
+	sent         bool          // the latter
+	taken        chan struct{} // to close when the client can take the next part
+	awaitsMemory atomic.Bool   // the leader's answer waits for memory
 }
 
 // newLanes makes a lane for each route. The reads of stored data take turns. Writes mostly wait for their commits,
@@ -69,6 +71,13 @@ func (l *loop) beginCall(x *exchange, handler plain.Handler) (reply, error) {
 	}
 	if r.Statement = x.statement; r.Statement != nil && r.RowsAreBare() {
 		c.lines = false
+	}
+	if r.Statement != nil && x.flags&isHTTP10 == 0 {
+		r.Send = func(contentType string, chunk []byte) <-chan struct{} {
+			taken := make(chan struct{})
+			l.net.Post(func() { c.sendPart(l, contentType, chunk, taken) })
+			return taken
+		}
 	}
 	if x.route.is(registry) {
 		agent := x.req.Lookup("user-agent")
@@ -120,6 +129,10 @@ func (c *call) finish(l *loop, response *plain.Response, commitNs int64, err err
 	}
 	switch s := x.conn.stream; {
 	case c.streaming && s == nil: // it has ended
+	case c.sent && err != nil: // without the last chunk, so that the client sees it break off
+		s.fail(err)
+	case c.sent:
+		s.completeWith(response.Header)
 	case c.streaming && err != nil:
 		s.write(appendFailure(nil, err, false))
 		s.complete()
@@ -158,11 +171,37 @@ func (c *call) showProgress(l *loop, line []byte) {
 	}
 	if !c.streaming {
 		conn.beginIdleWait()
-	} else if s := conn.stream; s != nil && !s.full() {
+	} else if s := conn.stream; s != nil && !s.full() && !c.sent {
 		s.write(line)
 	}
 }
 
+// sendPart writes a part of the answer. Lines of progress may have come before the first, and none follows.
+func (c *call) sendPart(l *loop, contentType string, chunk []byte, taken chan struct{}) {
+	c.sent = true
+	if !c.streaming {
+		c.streaming, c.x.Consistent = true, false
+		l.beginStreamWith(c.x.exchange, reply{contentType: contentType}, c)
+	}
+	s := c.x.conn.stream
+	if s != nil {
+		s.write(chunk)
+	}
+	c.taken = taken
+	if s == nil || !s.full() {
+		c.more(l, s)
+	}
+}
+
 // more and gone implement streamSource.
-func (c *call) more(*loop, *eventStream) {}
-func (c *call) gone(*loop)               { c.cancel() }
+func (c *call) more(*loop, *eventStream) {
+	if c.taken != nil {
+		close(c.taken)
+		c.taken = nil
+	}
+}
+
+func (c *call) gone(l *loop) {
+	c.cancel()
+	c.more(l, nil)
+}

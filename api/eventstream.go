@@ -240,6 +240,17 @@ func (s *eventStream) complete() {
 	s.end()
 }
 
+// completeWith is complete with header lines after the last chunk. Only a stream that is not compressed has any.
+func (s *eventStream) completeWith(trailer string) {
+	if trailer == "" || s.over || s.compressor != nil || !s.conn.response.chunked {
+		s.complete()
+		return
+	}
+	s.close(s.conn.loop)
+	s.conn.net.Write([]byte("0\r\n" + trailer + "\r\n"))
+	s.conn.net.CloseWhenSent()
+}
+
 // end ends the answer in good order. A partial one breaks off instead, or it would pass for a whole export.
 func (s *eventStream) end() {
 	if s.over {

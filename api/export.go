@@ -2,6 +2,7 @@ package api
 
 import (
 	"ayder/api/wire"
+	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/httpparse"
 	"ayder/internal/record"
@@ -11,6 +12,9 @@ import (
 
 var errExportNeedsChunks = wire.ErrBadParameter.With("until=end needs HTTP/1.1, because over HTTP/1.0 an export that " +
 	"was cut off would look complete; in nginx, set proxy_http_version 1.1, in every proxy on the way")
+
+var errRowsNeedChunks = problem.Truncated.With("the result is so large that it is streamed, which needs HTTP/1.1 in " +
+	"the client and in every proxy").WithLimit("output")
 
 // frameToEnd is for a request whose stream would have an end of its own. Only the last chunk tells that from a crash: a
 // reset does not get through TCP proxies, and nginx takes one under TLS for a normal end.

@@ -30,7 +30,7 @@ func TestQueryOfAWholeTopic(t *testing.T) {
 	m := f.query(countOfT)
 	wantAt(t, m, `[{"count":105000,"group":{},"key":""}]`, "aggregates")
 	wantAt(t, m, `false`, "truncated")
-	wantAt(t, m, `{"memory_bytes":67108864,"output_bytes":16777216,"timeout_ms":30000}`, "limits")
+	wantAt(t, m, `{"memory_bytes":3758096384,"output_bytes":16777216,"timeout_ms":30000}`, "limits")
 	_, m = f.call("POST", "/broker/query?timeout_ms=600000", strings.Replace(countOfT, `"t"`, `"t","limit":100001`, 1))
 	wantAt(t, m, `4999`, "source", "remaining")
 	wantAt(t, m, `600000`, "limits", "timeout_ms")

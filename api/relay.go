@@ -43,6 +43,7 @@ type relay struct {
 	timer      broker.Timer
 	replacedAt int64         // since when to is seen not to lead any more; 0: it leads
 	chunkTaken chan struct{} // tells the goroutine that the client has taken a chunk of a stream
+	refusal    error         // of a stream that the client cannot take
 	blocked    bool          // it waits for the stream
 	claim      *budget.Claim // for the answer, or for a large event of a stream
 	settings   []audit.Field // of an audited request with a large body; the goroutine sets them
@@ -237,12 +238,15 @@ func (r *relay) finish(l *loop, a *proxy.Answer, err error) {
 		x.conn.endChunks()
 	case r.streaming && (s == nil || s.source != r): // it has ended
 	case r.streaming && err == nil:
-		s.complete()
+		s.completeWith(a.Trailer)
 	case r.streaming: // without the last chunk, so that the client sees it break off
 		s.close(l)
 		x.conn.net.CloseWhenSent()
 	case x.conn.gone(): // which has cancelled the request, so an error says nothing about the leader
 		l.responder.clientLeft(&x.meta, 0)
+	case r.refusal != nil:
+		l.decode(x.exchange)
+		l.fail(x.exchange, r.refusal)
 	case err != nil && r.cluster != nil:
 		r.clusterFailed(l, err)
 	case err != nil, a.Status == wire.ErrRedirect.Status: // with that status the other node has done nothing
@@ -324,6 +328,13 @@ func (r *relay) writeChunk(l *loop, chunk *proxy.Answer) {
 	}
 	if chunk.ContentType == wire.PagesType {
 		r.writePages(l, chunk)
+		return
+	}
+	isProgress := chunk.ContentType == wire.LinesType && !r.x.args.has(pRowFormat)
+	if r.x.flags&isHTTP10 != 0 && r.x.statement != nil && !isProgress {
+		r.refusal = errRowsNeedChunks
+		r.cancel()
+		r.chunkTaken <- struct{}{}
 		return
 	}
 	if !r.streaming {

@@ -42,7 +42,9 @@ func TestATruncatedResultNeverLooksWhole(t *testing.T) {
 		}
 		return h
 	}
-	ask("", "*/*", 200, `"truncated":true,"truncated_by":"time"`)
+	ask("", "*/*", 422, `"truncated_by":"time"`)
+	ask("&max_bytes=1MiB", "*/*", 422, "raise timeout_ms")
+	ask("&partial=true", "*/*", 200, `"truncated":true,"truncated_by":"time"`)
 	ask("&format=ndjson", wire.LinesType, 422, "truncated_result")
 	ask("", "text/csv", 422, "partial=true")
 	if h := ask("&format=csv&partial=true", "*/*", 200, "n\r\n"); h.Get("Ayder-Truncated") != "time" {
@@ -89,6 +91,29 @@ func TestBodiesOfSQL(t *testing.T) {
 	for _, body := range []string{"\uFEFFSELECT * FROM t;\r\n", "\uFEFF\n" + `{"sql":"select * from t"}`} {
 		if status, m := f.call("QUERY", "/broker/sql", body); status != 200 {
 			t.Errorf("%q: %d %v", body, status, m)
+		}
+	}
+}
+
+func TestACommentThatMayHaveSwallowedLinesIsRefused(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.createTopic("t", 1)
+	const form = "application/x-www-form-urlencoded"
+	for _, c := range []struct {
+		body, contentType string
+		refused           bool
+	}{
+		{"SELECT n FROM t -- the large ones WHERE n > 5", form, true},
+		{"-- a report SELECT n FROM t", form, true},
+		{"CREATE PIPELINE p INTO out AS SELECT n FROM t /* a */ -- b WHERE n > 5", form, true},
+		{"SELECT n FROM t -- all", "text/plain", false},
+		{"SELECT n FROM t -- all\n", form, false},
+		{"SELECT '--' FROM t /* -- */", form, false},
+		{`{"sql":"SELECT n FROM t -- all"}`, form, false},
+	} {
+		status, text, _ := f.raw("POST", "/broker/sql", c.body, "Content-Type", c.contentType)
+		if (status != 200) != c.refused || strings.Contains(string(text), "--data-binary") != c.refused {
+			t.Errorf("%q as %s: %d %s", c.body, c.contentType, status, text)
 		}
 	}
 }

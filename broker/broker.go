@@ -108,6 +108,7 @@ func New(o Options) *Broker {
 		Memory: o.Memory, StateMemory: eval.NewStateMemory(o.PipelineBytes), KeepCompressed: KeepCompressed,
 		BufferMemory: eval.NewStateMemory(int64(o.Memory.Share(pipelineBuffersBytesMax))),
 		Patiently:    Patiently, Chains: &eval.Chains{Wake: b.wakePipeline},
+		QueryMemory:   eval.NewQueryMemory(o.QueryBytes),
 		MayReadSchema: b.creatorMayReadSchema,
 		Upgraded:      func() bool { return b.Require(raftlog.VersionDeadlines) == nil },
 	}

@@ -42,10 +42,11 @@ type Options struct {
 	FrameBytesMax   int // the largest frame that the log takes
 
 	Memory        budget.Budget
-	MemoryFull    func() bool // see MayGrow; may be nil
-	PipelineBytes int64       // what the states of all pipelines may take together; 0: no limit
-	UploadBytes   int64       // what the large requests of writers may hold together; 0: no limit
-	RunnersFit    int         // how many runners there is memory for; 0: engine.RunnersMax
+	MemoryFull    func() bool  // see MayGrow; may be nil
+	PipelineBytes int64        // what the states of all pipelines may take together; 0: no limit
+	QueryBytes    func() int64 // what running queries may take together; it must not block, and may be nil
+	UploadBytes   int64        // what the large requests of writers may hold together; 0: no limit
+	RunnersFit    int          // how many runners there is memory for; 0: engine.RunnersMax
 	// FullForMessages says that even plain messages do not fit the memory. Every produce asks. It may be nil.
 	FullForMessages func() bool
 	// IndexBytes returns what the partitions' sparse indexes may take together. It must not block. Nil means no limit.

@@ -35,6 +35,12 @@ func (c *Call) Evaluate(t *eval.Task) (answer []byte, err error) {
 	return answer, err
 }
 
+// QueryBytes is the memory that running queries hold.
+func (b *Broker) QueryBytes() int64 { return b.env.QueryMemory.Used() }
+
+// ReleaseReserved gives back what Render holds for the call's answer, because that is streamed instead.
+func (c *Call) ReleaseReserved() { c.memory.Release() }
+
 // statementBytesShort is the length up to which parsing a statement is as short as the work on other bodies.
 const statementBytesShort = 1 << 10
 

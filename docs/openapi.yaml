@@ -409,8 +409,16 @@ paths:
         The body is one statement as plain text, whatever its `Content-Type`, or JSON if it begins with `{`. An error in the
         statement has its `line` and `column`. `/docs/reference-sql` describes the language.
 
-        A `SELECT` needs the `read` role for its tables, and has the limits of `/broker/query`. Check `truncated` and `warnings`.
-        A table without a format takes each message as JSON, or as what its Confluent header names.
+        A `SELECT` needs the `read` role for its tables. One that exceeds its time or memory gets 422 `truncated_result`, or 503
+        `overloaded` if other queries hold the memory. Check `warnings`. A table without a format takes each message as JSON, or as
+        what its Confluent header names.
+
+        A result beyond `limits.output_bytes` is streamed in chunks, which needs HTTP/1.1. In `json`, each row is then on a line of
+        its own, also after lines of progress, and `columns` follows `rows`. The other formats have their `Ayder-` headers as
+        trailers. If the query fails midway, the last line is the error, and the response breaks off without its last chunk.
+
+        A statement of one line that ends in a `--` comment is refused if it comes as `application/x-www-form-urlencoded`,
+        because `curl --data @FILE` removes line breaks.
 
         `CREATE PIPELINE`, `CREATE OR REPLACE PIPELINE` and `DROP PIPELINE` need the roles of the calls under `/broker/pipelines`,
         and get their responses, always in JSON. The leader serves them, they are audited, and the method must be `POST`.
@@ -424,10 +432,13 @@ paths:
             for a formula. `Accept: text/csv` selects `csv` too. `Accept: application/x-ndjson` asks for lines of progress before
             a result in `json`
           schema: {enum: [json, ndjson, csv, spreadsheet], default: json}
-        - name: partial
+        - $ref: '#/components/parameters/query_partial'
+        - name: max_bytes
           in: query
-          description: accept a truncated result in a format other than `json`. Without this it gets 422 `truncated_result`
-          schema: {type: boolean, default: false}
+          description: |
+            ask only for the first rows, up to this size as JSON or `limits.output_bytes`. The first row may exceed it. If there are
+            more, `truncated_by` is `output`; the totals in the rows are right
+          schema: {type: integer, format: int64, minimum: 1, maximum: 16777216}
         - $ref: '#/components/parameters/query_timeout_ms'
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/max_age_ms'
@@ -470,7 +481,8 @@ paths:
 
         A `pattern` reads the topics that match it and that the token may read, in turns of up to 1,024 messages.
 
-        Check `truncated`, and continue from `next_offset`, or else pass `next_offsets` as `source.offsets`. A row or
+        Rows come in pages: while one is `truncated`, continue from `next_offset`, or else pass `next_offsets` as
+        `source.offsets`. Aggregates that a limit of the server has cut get 422 `truncated_result`. A row or
         aggregates too large for any response get 422 `output_too_large`. A query can name 10,000 fields, including
         `field_aliases`.
 
@@ -496,6 +508,7 @@ paths:
         rounded to a 64-bit float, or to `null` if it is too large.
       x-role: read
       parameters:
+        - $ref: '#/components/parameters/query_partial'
         - $ref: '#/components/parameters/query_timeout_ms'
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/max_age_ms'
@@ -542,7 +555,7 @@ paths:
                 topic_field: {type: string, description: a field for the filter that holds the name of the message's topic}
                 from_ts_ms: {type: integer, format: int64, minimum: 0, description: as in a query's source}
                 to_ts_ms: {type: integer, format: int64, minimum: 0, description: as in a query's source}
-                allowed_lateness_ms: {type: integer, format: int64, minimum: 0, default: 60000, description: as in a query's source}
+                allowed_lateness_ms: {type: integer, format: int64, minimum: 0, description: as in a query's source}
                 partition: {type: integer, format: int64, minimum: 0, description: 'Default: all'}
                 order: {enum: [newest, oldest], default: newest}
                 from_offsets: {type: object, additionalProperties: {type: integer, format: int64}, description: "per partition, the first offset to search; clamped to the partition's range. For a pattern, the names are like `orders.eu/0`"}
@@ -593,7 +606,7 @@ paths:
                   newer: {type: integer, format: int64, description: 'messages from `to_offsets` on, matching or not'}
                   scanned: {type: integer, format: int64}
                   truncated: {type: boolean, description: part of the requested range has not been searched}
-                  truncated_by: {enum: [limit, output, time]}
+                  truncated_by: {enum: [limit, output, memory, time]}
                   limits: {$ref: '#/components/schemas/QueryLimits'}
                   role: {const: follower, description: this node does not lead}
             application/x-ndjson: {schema: {$ref: '#/components/schemas/Progress'}}
@@ -4067,7 +4080,8 @@ components:
     list_offset: {name: offset, in: query, description: skip this many entries; for lists that are not sorted by name, schema: {type: integer, format: int64, minimum: 0}}
     linger_ms: {name: linger_ms, in: query, description: 'wait up to this long for another write, and share its sync. The response still means that the commit is durable, and a timeout counts from the end of the wait', schema: {type: integer, format: int64, minimum: 0, maximum: 1000, default: 0}}
     whole_topics: {name: whole_topics, in: query, description: "count every partition of the group's topics, even those without a commit, a member, a lag or a loss", schema: {type: boolean, default: false}}
-    query_timeout_ms: {name: timeout_ms, in: query, description: "time limit, counted from the request's arrival; after it, the partial result is returned", schema: {type: integer, format: int64, minimum: 1, maximum: 600000, default: 30000}}
+    query_partial: {name: partial, in: query, description: 'accept a result that a limit has cut, whose totals may be too low, in place of 422 `truncated_result`', schema: {type: boolean, default: false}}
+    query_timeout_ms: {name: timeout_ms, in: query, description: "time limit, counted from the request's arrival, without the waits for the client of a streamed result", schema: {type: integer, format: int64, minimum: 1, maximum: 600000, default: 30000}}
     consistency: {name: consistency, in: query, description: 'with `leader`, a follower forwards the read instead of serving it', schema: {enum: [leader]}}
     max_age_ms: {name: max_age_ms, in: query, description: 'a follower that is older (see `Ayder-Age-Ms`), or has not caught up since its start, forwards the read, or answers 503 `no_leader`. See `/docs/reference-clusters`', schema: {type: integer, format: int64, minimum: 0, maximum: 2592000000}}
     session: {name: Ayder-Session, in: header, description: "says that the idempotency key is `SESSION.NUMBER`, perhaps followed by a dot and any text. Send `first` until an attempt may have been stored, and then `retry_ms=` with the milliseconds since that one was sent. `/docs/reference-deduplication` has the rules", schema: {type: string, pattern: '^(first|retry_ms=[0-9]+)$'}}
@@ -4491,8 +4505,8 @@ components:
         ok: {type: boolean, x-const: true}
         columns: {type: array, items: {type: string}}
         rows: {type: array, items: {type: object, additionalProperties: true}}
-        truncated: {type: boolean, description: 'a limit of the server, not a `LIMIT`, has ended the query early'}
-        truncated_by: {type: string, description: 'which limit that was, as in the result of `/broker/query`'}
+        truncated: {type: boolean, description: 'a limit, not a `LIMIT`, has ended the query early; only with `partial` or `max_bytes`'}
+        truncated_by: {type: string, description: 'which limit that was: `time`, `memory`, `output` or `columns`'}
         deleted_topics: {$ref: '#/components/schemas/DeletedTopics'}
         stats:
           type: object
@@ -4570,7 +4584,7 @@ components:
         topic_field: {type: string, description: "a field that holds the name of the message's topic, also in whole messages. It replaces a field of the same name. No dots, brackets or backslashes"}
         from_ts_ms: {type: integer, format: int64, minimum: 0, description: 'only messages with at least this ts_ms. A pipeline starts each partition at the first such message, or else at its end, and reads all that follow'}
         to_ts_ms: {type: integer, format: int64, minimum: 0, description: 'only messages with a lower ts_ms; not in pipelines'}
-        allowed_lateness_ms: {type: integer, format: int64, minimum: 0, default: 60000, description: 'how far past `to_ts_ms` to look for messages that were stored late; see `/docs/reference-queries`'}
+        allowed_lateness_ms: {type: integer, format: int64, minimum: 0, description: 'stop looking for messages that were stored more than this after `to_ts_ms`. By default none is missed; see `/docs/reference-queries`'}
         start: {enum: [earliest, latest], default: earliest, description: 'only in pipelines: where to start in the partitions that exist. Not with offsets, `group` or `from_ts_ms`'}
         partition: {type: integer, format: int64, minimum: -1, description: 'omitted or -1: all'}
         group: {$ref: '#/components/schemas/GroupName', description: start at this group's committed offsets}
@@ -4848,7 +4862,7 @@ components:
       items: {type: string}
     QueryLimits:
       type: object
-      description: the limits that applied
+      description: the limits that applied. `memory_bytes` is what a query can have if it runs alone
       required: [timeout_ms, memory_bytes, output_bytes]
       properties: {timeout_ms: {type: integer, format: int64}, memory_bytes: {type: integer, format: int64}, output_bytes: {type: integer, format: int64}}
     Progress:
@@ -5569,6 +5583,7 @@ components:
             - trailers_too_large
             - bad_escape
         message: {type: string}
+        truncated_by: {type: string, description: 'with `truncated_result`: the limit that has cut the result'}
         docs: {type: string}
         error_code: {type: integer, format: int64, description: "below `/registry`: the number that Confluent's clients know"}
         earliest_offset: {type: integer, format: int64, description: with 410 and 416}

@@ -35,7 +35,8 @@ type aggregation struct {
 	arrivals    uint64 // messages that went into shared cells; with SQL, all
 
 	groups  keyTable[group]
-	recent  *recentGroups // may be nil
+	plain   keyTable[arenaSpan] // instead, if there is no window (batch_groups.go)
+	recent  *recentGroups       // may be nil
 	keys    arena
 	cells   cellStore
 	closing paged[int32]
@@ -90,7 +91,10 @@ func newAggregation(q *Query) *aggregation {
 	a.cells = newCellStore(q.measures, a.groups.hash(nil))
 	if !q.window.none() {
 		a.cellShown += shownWindowBytes
-	} else if len(q.groups) == 1 {
+	} else {
+		a.plain = newKeyTable[arenaSpan]()
+	}
+	if q.window.none() && len(q.groups) == 1 {
 		a.recent = new(recentGroups)
 	}
 	for i := range q.measures {
@@ -99,7 +103,7 @@ func newAggregation(q *Query) *aggregation {
 	return a
 }
 
-// countedBytes is the memory that limits count. It is the same however the cells came about.
+// countedBytes is the memory that a pipeline's limits count. It is the same however the cells came about.
 func (a *aggregation) countedBytes() int {
 	return int(a.groups.count)*groupBytes + 2*a.keys.used +
 		int(a.cells.count)*(cellBytes+len(a.q.measures)*sumBytes) + a.cells.textBytes + a.cells.collected().counted
@@ -229,12 +233,16 @@ func (a *aggregation) groupOf(key []byte) int32 {
 			a.keys.move(&a.groups.at(id).key)
 		}
 	}
-	g := group{key: a.keys.keep(key), root: none, place: none}
-	if !a.continuous && !a.fromSQL {
-		a.shownGroup = a.q.appendGroup(a.shownGroup[:0], key)
-		g.shown = int32(min(len(a.shownGroup), math.MaxInt32))
+	return a.groups.add(hash, group{key: a.keys.keep(key), root: none, place: none, shown: a.groupShown(key)})
+}
+
+// groupShown is the size of a group's text in an aggregate of the JSON form's batch run, and 0 in any other run.
+func (a *aggregation) groupShown(key []byte) int32 {
+	if a.continuous || a.fromSQL {
+		return 0
 	}
-	return a.groups.add(hash, g)
+	a.shownGroup = a.q.appendGroup(a.shownGroup[:0], key)
+	return int32(min(len(a.shownGroup), math.MaxInt32))
 }
 
 // cellOf is the cell of a group for that range of windows.

@@ -108,6 +108,7 @@ func TestMessagesAllocateNothing(t *testing.T) {
 	for _, c := range benchmarks {
 		q := compiled(t, c.request)
 		r := &execution{evaluator: newEvaluator(q), limits: Limits{}}
+		r.fits = func() bool { return true }
 		r.result.Next = make(map[PartitionKey]uint64)
 		r.result.Fields = newFieldCounts(q.fields, q.filter, q.measures)
 		if len(q.measures) > 0 {

@@ -113,6 +113,12 @@ func (s *cellStore) allocate() int32 {
 		s.free = s.at(c).child[before]
 		return c
 	}
+	s.growColumns()
+	return s.cells.push(cell{})
+}
+
+// growColumns adds measures that have seen nothing.
+func (s *cellStore) growColumns() {
 	for i := range s.columns {
 		switch col := &s.columns[i]; col.op {
 		case measureCount:
@@ -125,7 +131,6 @@ func (s *cellStore) allocate() int32 {
 			col.collector.grow()
 		}
 	}
-	return s.cells.push(cell{})
 }
 
 // side is the child of c under which a cell with that range is.

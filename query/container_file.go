@@ -38,6 +38,10 @@ func (r *execution) takeFile(m *Message) error {
 				return err
 			}
 		}
+		if passed == "memory" && r.sql != nil { // a statement is not continued, so it may stop anywhere
+			r.result.TruncatedBy = passed
+			return nil
+		}
 		if passed != "" {
 			return badQuery("source", "has a file at %s that needs more %s than a query may use", m.place(), passed)
 		}
@@ -54,10 +58,10 @@ func (r *execution) fileLimits() Limits {
 		l.OutputBytes = 2*l.OutputBytes + r.outputBytes()
 	}
 	if l.StateBytes > 0 && r.groups != nil {
-		l.StateBytes = 2*l.StateBytes + r.groups.countedBytes()
+		l.StateBytes = 2*l.StateBytes + r.groups.batchBytes()
 	}
 	var until time.Time
-	return Limits{StateBytes: l.StateBytes, OutputBytes: l.OutputBytes, Expired: func() bool {
+	return Limits{StateBytes: l.StateBytes, Reserve: l.Reserve, OutputBytes: l.OutputBytes, Expired: func() bool {
 		if until.IsZero() && l.Expired != nil && l.Expired() { // which may rest, so it is not asked in overtime
 			until = time.Now().Add(fileOvertime)
 		}

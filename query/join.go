@@ -242,7 +242,7 @@ func (r *joinRun) full(m *Message) bool {
 	r.work = 0
 	r.unasked, r.asked = r.unasked+r.asked, 0
 	switch {
-	case r.limits.StateBytes > 0 && r.buf.occupied() > r.limits.StateBytes:
+	case !r.limits.fits(r.buf.occupied(), 2*len(r.found.text)):
 		r.stoppedBy = "memory"
 	case r.expired():
 		r.stoppedBy = "time"

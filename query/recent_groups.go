@@ -59,11 +59,7 @@ func (a *aggregation) onlyCell(values []Value) int32 {
 		}
 	}
 	a.setKey(values)
-	id := a.groupOf(a.key)
-	c := a.groups.at(id).root
-	if c == none {
-		c = a.newCell(id, 0, 0)
-	}
+	c := a.plainGroup(a.key)
 	if recent != nil {
 		recent.cell = c
 	}

@@ -21,6 +21,8 @@ type Result struct {
 
 	Truncated   bool   // there was a message that was not looked at
 	TruncatedBy string // "limit", "rows", "memory", "time", "output"; "" if it is not truncated
+	// The aggregates lack messages that the request has asked for.
+	PartialTotals bool
 	// partition -> offset behind the last message that was looked at; only of partitions that had one
 	Next map[PartitionKey]uint64
 

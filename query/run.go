@@ -10,11 +10,33 @@ import (
 type Limits struct {
 	Rows        int         // rows of the answer
 	Scanned     int         // messages
-	StateBytes  int         // memory of groups
+	StateBytes  int         // memory of groups, of rows that are sorted, and of a join's messages
 	OutputBytes int         // of the answer
 	Expired     func() bool // asked every few hundred messages: time is up, or nobody waits any more
 
+	// Reserve, if set, is told how much memory the run holds, with its buffers. False stops the run. It must be cheap.
+	Reserve func(bytes int) bool
+	// Whole says that a truncated result is of no use, so the run only names the limit and makes no further rows.
+	Whole bool
+
+	// Of a Program.
+	RowBytes     int               // of one row, and of the texts that are computed for it
+	Stream       func(*Rows) error // if set, it takes the rows, a part at a time, once they exceed OutputBytes
+	ColumnsFirst bool              // Stream needs all columns with the first part
+
 	TopicName func(id uint32) string // for the errors of a join of patterns
+}
+
+// fits reports whether a run may go on with so much memory.
+func (l *Limits) fits(stateBytes, bufferBytes int) bool {
+	return (l.StateBytes == 0 || stateBytes <= l.StateBytes) && (l.Reserve == nil || l.Reserve(stateBytes+bufferBytes))
+}
+
+// pause lets other work run, in a loop that cannot stop halfway.
+func (l *Limits) pause() {
+	if l.Expired != nil {
+		l.Expired()
+	}
 }
 
 // outputMax is how many bytes an answer may have.
@@ -135,6 +157,8 @@ type execution struct {
 	files  FileDecoder  // nil: a message is one record
 	result Result
 	show   func(*Message) (fits bool, err error) // adds the row of a match
+	fits   func() bool                           // reserves the memory that the run holds now
+	sized  int                                   // see outgrown
 
 	partition PartitionKey // of the last message that was looked at
 	next      uint64       // offset behind it
@@ -147,6 +171,7 @@ func (q *Query) Run(l Limits, messages iter.Seq[*Message]) (*Result, error) {
 	r := &execution{evaluator: newEvaluator(q), limits: l.within(q)}
 	r.files, _ = r.decoder.(FileDecoder)
 	r.show = r.addRow
+	r.fits = func() bool { return r.limits.fits(r.groupBytes(), 2*r.outputBytes()) }
 	r.result.Next = make(map[PartitionKey]uint64)
 	r.result.Fields = newFieldCounts(q.fields, q.filter, q.measures)
 	// So every run gets on by a message, unless its filter is made to take long.
@@ -199,7 +224,8 @@ func (r *execution) take(m *Message) (more bool, err error) {
 		return false, nil
 	}
 	if r.files != nil && !m.Tombstone {
-		return true, r.takeFile(m)
+		err = r.takeFile(m)
+		return r.result.TruncatedBy == "", err
 	}
 	r.result.TruncatedBy, err = r.takeRecord(m, r.result.rowCount < r.limits.Rows)
 	if r.result.TruncatedBy == "time" && r.result.Scanned == 0 {
@@ -238,7 +264,7 @@ func (r *execution) full(m *Message) string {
 		return "limit"
 	case r.groups == nil && l.Rows > 0 && found.rowCount >= l.Rows:
 		return "rows"
-	case r.groups != nil && l.StateBytes > 0 && r.groups.countedBytes() > l.StateBytes:
+	case r.outgrown():
 		return "memory"
 	case l.OutputBytes > 0 && r.outputBytes() > l.OutputBytes:
 		return "output"
@@ -246,6 +272,29 @@ func (r *execution) full(m *Message) string {
 		return "time"
 	}
 	return ""
+}
+
+// outgrown reports whether the memory does not suffice. Most messages add nothing to it, and then that is not asked.
+func (r *execution) outgrown() bool {
+	size := cap(r.result.rows)
+	if a := r.groups; a != nil {
+		size += int(a.cells.count) + a.cells.textHeld
+		for _, col := range a.cells.collectors {
+			size += col.usage(a.cells.count).held
+		}
+	}
+	if size == r.sized {
+		return false
+	}
+	r.sized = size
+	return !r.fits()
+}
+
+func (r *execution) groupBytes() int {
+	if r.groups == nil {
+		return 0
+	}
+	return r.groups.batchBytes()
 }
 
 func (r *execution) outputBytes() int {
@@ -327,35 +376,24 @@ func (r *execution) finish() (*Result, error) {
 	if r.result.Scanned > 0 {
 		r.result.Next[r.partition] = r.next
 	}
-	if r.groups == nil {
+	a := r.groups
+	r.result.PartialTotals = a != nil && r.result.Truncated && r.result.TruncatedBy != "limit"
+	if a == nil || (r.result.PartialTotals && r.limits.Whole) {
 		return &r.result, nil
 	}
-	a := r.groups
-	a.closeAll()
-	for g := a.next(); g != nil; g = a.next() {
+	for g, cells := range a.batchRows(r.limits.pause) {
 		if len(r.result.aggregates) > 0 {
 			r.result.aggregates = append(r.result.aggregates, ',')
 		}
 		var err error
-		if r.result.aggregates, err = a.appendAggregate(r.result.aggregates, g, a.cellsOfNext()); err != nil {
+		if r.result.aggregates, err = a.appendAggregate(r.result.aggregates, g, cells); err != nil {
 			return nil, err
 		}
-		a.closeNext()
 		if len(r.result.aggregates) > a.textMax {
 			return nil, errAggregatesTooLarge
 		}
 	}
 	return &r.result, nil
-}
-
-// closeAll makes all windows of a batch run ready to be shown.
-func (a *aggregation) closeAll() {
-	if a.q.window.none() && len(a.q.groups) == 0 { // the one global group is there without messages, too
-		a.cellOf(a.groupOf(nil), 0, 0)
-	}
-	for id := range a.groups.count { // none has been removed
-		a.schedule(id)
-	}
 }
 
 // errAggregatesTooLarge: one message can be in a thousand windows, and of each the largest.

@@ -142,7 +142,7 @@ func TestAStarGivesALimitedNumberOfColumns(t *testing.T) {
 		all = append(all, "{"+strings.Join(numbered(5000, fmt.Sprintf(`"%d-%%d":1`, i)), ",")+"}")
 	}
 	found, rows := topics{"t": all}.run(t, "SELECT * FROM t", query.Limits{})
-	if len(rows) != 20 || len(found.Columns) != 100_000 || found.TruncatedBy != "output" {
+	if len(rows) != 20 || len(found.Columns) != 100_000 || found.TruncatedBy != "columns" {
 		t.Errorf("%d rows, %d columns, truncated by %q", len(rows), len(found.Columns), found.TruncatedBy)
 	}
 }

@@ -34,7 +34,7 @@ func TestAQueryMakesLongTextsWithLittleWaste(t *testing.T) {
 		p, _ := all.compile(t, "SELECT "+c.column+" AS c FROM t")
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		_, err := p.Run(query.Limits{StateBytes: 1 << 20}, nil, all.messages("t"))
+		_, err := p.Run(query.Limits{OutputBytes: 1 << 20}, nil, all.messages("t"))
 		runtime.ReadMemStats(&after)
 		made := int(after.TotalAlloc - before.TotalAlloc)
 		if made > c.texts*textBytes+textBytes/2 || (err != nil) != c.fails {

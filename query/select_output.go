@@ -2,6 +2,7 @@ package query
 
 import (
 	"bytes"
+	"fmt"
 	"iter"
 	"slices"
 	"strconv"
@@ -10,12 +11,13 @@ import (
 	"ayder/internal/jsonscan"
 )
 
-// errRowBytes: the statement cannot be answered.
-var errRowBytes = &RequestError{"output_too_large", "a row exceeds the result size limit (" +
-	strconv.Itoa(rowBytesMax) + " bytes); select fewer columns"}
-
-var errSortKeyBytes = &RequestError{"output_too_large", "the values of ORDER BY for one row exceed " +
-	strconv.Itoa(rowBytesMax) + " bytes; sort by fewer or shorter ones"}
+// errRowBytes means that the statement cannot be answered. what is too large, and advice says what helps.
+func errRowBytes(what string, most int, advice string) error {
+	if most < rowBytesMax {
+		advice += ", or give the server more memory (--memory-limit)"
+	}
+	return &RequestError{"output_too_large", fmt.Sprintf("%s the limit of %d bytes; %s", what, most, advice)}
+}
 
 // projection evaluates the SELECT list and ORDER BY for the row that its calculator has. It belongs to one goroutine.
 type projection struct {
@@ -25,6 +27,7 @@ type projection struct {
 	taken   map[string]bool // the labels of the named columns
 	label   []byte
 
+	bytesMax  int // of a row
 	canonical canonicalizer
 }
 
@@ -35,7 +38,7 @@ type outputColumn struct {
 }
 
 func newProjection(p *Program, calc *calculator) *projection {
-	o := &projection{taken: map[string]bool{}}
+	o := &projection{taken: map[string]bool{}, bytesMax: rowBytesMax}
 	stars := 0
 	for _, c := range p.Columns {
 		if c.isStar() {
@@ -77,15 +80,15 @@ func (o *projection) appendRow(b []byte) ([]byte, error) {
 			v := c.value()
 			if len(v.text) > longTextBytes && v.kind == String {
 				n := quotedBytes(validUTF8(v.text))
-				if len(b)-from+n > rowBytesMax {
-					return b, errRowBytes
+				if len(b)-from+n > o.bytesMax {
+					return b, o.errTooLarge()
 				}
 				b = slices.Grow(b, len(c.label)+n+len(",}"))
 			}
 			b = appendOnOneLine(append(append(b, ','), c.label...), v)
 		}
-		if len(b)-from > rowBytesMax {
-			return b, errRowBytes
+		if len(b)-from > o.bytesMax {
+			return b, o.errTooLarge()
 		}
 	}
 	if len(b) == from {
@@ -93,6 +96,10 @@ func (o *projection) appendRow(b []byte) ([]byte, error) {
 	}
 	b[from] = '{' // in place of the first comma
 	return append(b, '}'), nil
+}
+
+func (o *projection) errTooLarge() error {
+	return errRowBytes("a row exceeds", o.bytesMax, "select fewer columns")
 }
 
 // longTextBytes is the size from which a text is measured before it is written. Escapes can make it six times as long.
@@ -134,7 +141,7 @@ func (o *projection) appendMembers(b []byte, c *outputColumn) []byte {
 				o.setLabel(c, name)
 			}
 			b = appendOnOneLine(o.appendLabel(b, suffix), &Value{kind: JSON, text: member})
-			if len(b)-from > rowBytesMax {
+			if len(b)-from > o.bytesMax {
 				break
 			}
 		}
@@ -254,10 +261,12 @@ func (r *groupRow) slot(leaf *Expr) int {
 }
 
 // read takes the next row of a, and reports whether it meets HAVING. It is valid until a.closeNext, which must follow.
-func (r *groupRow) read(a *aggregation) bool {
+func (r *groupRow) read(a *aggregation) bool { return r.readGroup(a, a.next(), a.cellsOfNext()) }
+
+// readGroup is read for the row of these cells.
+func (r *groupRow) readGroup(a *aggregation, g *group, cells []int32) bool {
 	r.calc.reset()
 	r.counts.row++
-	g, cells := a.next(), a.cellsOfNext()
 	key := codec.NewReader(a.keys.get(g.key))
 	r.digits = r.digits[:0]
 	for i := range r.Groups {

@@ -2,6 +2,7 @@ package query
 
 import (
 	"bytes"
+	"cmp"
 	"math"
 	"slices"
 	"unsafe"
@@ -21,6 +22,7 @@ type ranking struct {
 	bytes     int
 	sortAt    int     // rows
 	bar       []Value // nil: there is none yet
+	given     int     // rows that have left, without ORDER BY
 	passed    int     // rows that OFFSET has dropped, without ORDER BY
 	seen      map[string]struct{}
 	seenBytes int
@@ -35,7 +37,15 @@ type rankRules struct {
 	order              []SortKey
 	distinct, withTies bool
 	offset, limit      int
-	rowsMax, bytesMax  int
+	bytesMax           int
+
+	// Of a batch run.
+	raise func() bool // asks for a larger bytesMax; may be nil
+	pause func()
+	// For groups that do not come in the order of their values: it orders those that ORDER BY does not. A row's last
+	// key is then its group.
+	ties  func(id, other int32) int
+	group int32 // of the row at hand
 }
 
 // rankedRow is a row in memory of its own.
@@ -49,7 +59,10 @@ const unlimited = math.MaxInt / 4
 
 // rankRules are those of the statement, without limits on the size of the result.
 func (p *Program) rankRules() rankRules {
-	r := rankRules{p.Order, p.Distinct, p.WithTies, min(p.Offset, unlimited), unlimited, unlimited, unlimited}
+	r := rankRules{
+		order: p.Order, distinct: p.Distinct, withTies: p.WithTies, offset: min(p.Offset, unlimited), limit: unlimited,
+		bytesMax: unlimited, pause: func() {},
+	}
 	if p.Limit >= 0 {
 		r.limit = min(p.Limit, unlimited)
 	}
@@ -58,7 +71,7 @@ func (p *Program) rankRules() rankRules {
 
 // closed reports whether no further row can matter.
 func (r *ranking) closed() bool {
-	return r.limit == 0 || (r.order == nil && (len(r.rows) >= r.limit || r.cutBy != ""))
+	return r.limit == 0 || (r.order == nil && (len(r.rows)+r.given >= r.limit || r.cutBy != ""))
 }
 
 // admits reports whether the row at hand has to be added.
@@ -74,11 +87,14 @@ func (r *ranking) admits(o *projection) bool {
 	for _, key := range o.order {
 		r.keys = append(r.keys, *key())
 	}
+	if r.ties != nil {
+		r.keys = append(r.keys, IntValue(int64(r.group)))
+	}
 	if r.bar == nil {
 		return true
 	}
 	order := r.compare(r.keys, r.bar)
-	return order < 0 || (order == 0 && r.withTies && r.cutBy == "")
+	return order < 0 || (order == 0 && ((r.withTies && r.cutBy == "") || r.breakTie(r.keys, r.bar) < 0))
 }
 
 func (r *ranking) repeats(o *projection) bool {
@@ -96,43 +112,36 @@ func (r *ranking) repeats(o *projection) bool {
 
 // add takes the row that was admitted last. row has its key and time, and is copied.
 func (r *ranking) add(o *projection, row Row) (err error) {
-	if r.cutsNext() {
+	if r.order == nil && r.bytes > r.bytesMax {
+		r.cutBy = "memory"
 		return nil
 	}
 	if r.text, err = o.appendRow(r.text[:0]); err != nil {
 		return err
 	}
-	if textBytes(r.keys) > rowBytesMax {
-		return errSortKeyBytes
+	if textBytes(r.keys) > o.bytesMax {
+		return errRowBytes("the values of ORDER BY for one row exceed", o.bytesMax, "sort by fewer or shorter ones")
 	}
 	row.Key, row.JSON = bytes.Clone(row.Key), bytes.Clone(r.text)
 	r.keep(rankedRow{row, cloneValues(r.keys)})
 	return nil
 }
 
-// cutsNext reports whether the result ends before the next row, whatever that is, and notes why.
-func (r *ranking) cutsNext() bool {
-	switch {
-	case r.order != nil:
-	case len(r.rows) >= r.rowsMax:
-		r.cutBy = "rows"
-		return true
-	case r.bytes > r.bytesMax:
-		r.cutBy = "output"
-		return true
-	}
-	return false
-}
-
 func (r *ranking) keep(row rankedRow) {
-	if r.cutsNext() {
-		return
-	}
 	r.rows = append(r.rows, row)
 	r.bytes += row.size()
-	wanted := r.offset + min(r.limit, r.rowsMax)
+	wanted := r.offset + r.limit
+	if len(r.rows) <= wanted {
+		r.askFor(r.bytes)
+	}
 	if r.order != nil && (len(r.rows) >= max(r.sortAt, 2*wanted, rankedRowsMin) || r.bytes > r.bytesMax) {
 		r.trim()
+	}
+}
+
+// askFor raises bytesMax to so many bytes, or as far as it can.
+func (r *ranking) askFor(bytes int) {
+	for r.bytesMax < bytes && r.raise != nil && r.raise() {
 	}
 }
 
@@ -148,26 +157,62 @@ func textBytes(values []Value) (n int) {
 	return n
 }
 
-// trim sorts the rows and drops the surplus. Of equal ones, the first to come stay.
+// trim sorts the rows and drops the surplus. It leaves space, or every row would cause a sort.
 func (r *ranking) trim() {
-	slices.SortStableFunc(r.rows, func(a, b rankedRow) int { return r.compare(a.keys, b.keys) })
+	wanted, bytes := r.sort(), 0
+	for i := range wanted {
+		bytes += r.rows[i].size()
+	}
+	r.askFor(2 * bytes)
+	r.dropSurplus(wanted, r.bytesMax-r.bytesMax/4)
+}
+
+// sort returns how many of the rows are wanted. Of equal ones, the first to come are first. It sorts their indexes,
+// because a stable sort of a million rows would move each hundreds of times.
+func (r *ranking) sort() (wanted int) {
+	from := make([]int32, len(r.rows))
+	for i := range from {
+		from[i] = int32(i)
+	}
+	slices.SortFunc(from, paced(func(i, j int32) int {
+		a, b := r.rows[i].keys, r.rows[j].keys
+		if order := r.compare(a, b); order != 0 {
+			return order
+		}
+		return cmp.Or(r.breakTie(a, b), cmp.Compare(i, j))
+	}, r.pause))
+	for first := range int32(len(from)) { // each cycle of the permutation, once
+		at := first
+		for from[at] != first {
+			next := from[at]
+			r.rows[at], r.rows[next] = r.rows[next], r.rows[at]
+			from[at], at = at, next
+		}
+		from[at] = at
+	}
 	n := min(len(r.rows), r.offset+r.limit)
 	for r.withTies && n > 0 && n < len(r.rows) && r.compare(r.rows[n-1].keys, r.rows[n].keys) == 0 {
 		n++
 	}
-	wanted, cutBy := n, "rows"
-	n = min(n, r.offset+r.rowsMax)
-	r.bytes = 0
-	for i := range n {
-		if r.bytes > r.bytesMax-r.bytesMax/4 { // leaves space, or every row would cause a sort
-			n, cutBy = i, "memory"
-			break
-		}
-		r.bytes += r.rows[i].size()
+	return n
+}
+
+func (r *ranking) breakTie(a, b []Value) int {
+	if r.ties == nil {
+		return 0
+	}
+	return r.ties(int32(a[len(a)-1].Int()), int32(b[len(b)-1].Int()))
+}
+
+// dropSurplus keeps the sorted rows that are wanted, as far as they begin within so many bytes.
+func (r *ranking) dropSurplus(wanted, bytesMax int) {
+	n := 0
+	for r.bytes = 0; n < wanted && r.bytes <= bytesMax; n++ {
+		r.bytes += r.rows[n].size()
 	}
 	switch {
 	case n < wanted:
-		r.cutBy = cutBy
+		r.cutBy = "memory"
 	case n >= r.offset+r.limit && r.cutBy != "" && (!r.withTies || r.compare(r.rows[n-1].keys, r.bar) < 0):
 		r.cutBy = "" // better rows have come, so those that were dropped are not missed
 	}
@@ -199,8 +244,12 @@ func (r *ranking) compare(a, b []Value) int {
 
 // finish returns the result, and starts over.
 func (r *ranking) finish() (rows []rankedRow, cutBy string) {
-	if r.order != nil {
+	if r.order != nil && r.raise != nil { // no further row needs space
+		r.dropSurplus(r.sort(), unlimited)
+	} else if r.order != nil {
 		r.trim()
+	}
+	if r.order != nil {
 		r.rows = r.rows[min(r.offset, len(r.rows)):]
 	}
 	rows, cutBy = r.rows, r.cutBy

@@ -4,59 +4,20 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
-	"slices"
-	"strconv"
-
-	"ayder/internal/jsonscan"
 )
-
-// Rows is the result of a Program's run.
-type Rows struct {
-	Columns     []string // for *, the members in the order in which the rows have them
-	Count       int
-	Truncated   bool   // a message was not looked at, or a row that the statement asks for had no space
-	TruncatedBy string // "rows", "memory", "time", "output"
-
-	Scanned      int // messages of the tables in From
-	Matched      int // rows that met WHERE
-	Skipped      int // messages that do not decode, or have no time where one is needed
-	FirstSkipped Skip
-	Warnings     []string // of columns that no message has, skipped messages and unusable values
-
-	rows   []rankedRow
-	counts *selectCounts
-}
-
-// All yields each row as a JSON object on one line.
-func (r *Rows) All() iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
-		for i := range r.rows {
-			if !yield(r.rows[i].JSON) {
-				return
-			}
-		}
-	}
-}
-
-// AppendStats appends `"stats":{…}`.
-func (r *Rows) AppendStats(b []byte) []byte {
-	b = strconv.AppendInt(append(b, `"stats":{"scanned":`...), int64(r.Scanned), 10)
-	b = jsonscan.AppendUintMember(b, "matched", uint64(r.Matched))
-	b = jsonscan.AppendUintMember(b, "skipped", uint64(r.Skipped))
-	b = r.counts.inputCounts.appendMembers(b)
-	b = appendCounts(b, "missing", r.counts.missingByText())
-	b = appendCounts(b, "unusable", r.counts.unusableByText())
-	return append(r.FirstSkipped.AppendMember(b, "first_skipped"), '}')
-}
 
 // selectRun is a Program's run in progress.
 type selectRun struct {
 	execution
 	ranked    ranking
-	outputMax int // bytes of the rows
+	out       *rowWriter
+	calcs     []*calculator
+	heldBytes int // at the last look, without those of the join
+	joinBytes int
 	err       error
-	tookOuter bool // a row of a join lacks a side
-	overtime  int  // the work that showGroups has done after the time was up
+	tookOuter bool  // a row of a join lacks a side
+	lateness  int64 // that the join has needed
+	overtime  int   // the work that showGroups has done after the time was up
 }
 
 // Work is counted in bytes that could have been read instead, as Decoder.Work is.
@@ -66,30 +27,49 @@ const (
 	pairWork        = 128       // of one pair of a join
 	memberWork      = 128       // of one value that a collector merges
 	groupWork       = 256       // of one cell of a row
-	overtimeWorkMax = 256 << 20 // enough for as many groups as fit into a query's memory
+	overtimeWorkMax = 256 << 20 // enough for a million groups
 )
 
-// resultColumnsMax bounds the names that * finds in the rows of a result.
-const resultColumnsMax = 100_000
+// rankedBytesFirst is the space that a sort begins with. It grows by a quarter at a time.
+const rankedBytesFirst = 16 << 10
 
-// Run evaluates the statement over the messages of each table in From, which a join may read more than once. tables
-// are those of NewTables, filled. The error is a *RequestError.
+// Run evaluates the statement over the messages of each table in From, which it may read more than once. tables are
+// those of NewTables, filled. The error is a *RequestError, or that of Limits.Stream.
 func (p *Program) Run(l Limits, tables []*LookupTable, sources ...iter.Seq[*Message]) (*Rows, error) {
-	if p.join != nil {
-		return p.runJoin(l, tables, sources[0], sources[1])
+	r, err := p.run(l, tables, sources, nil)
+	if err == nil && r.out.dropped && !r.gaveUp() && r.result.TruncatedBy != "time" {
+		r, err = p.run(l, tables, sources, &rehearsal{r.out, r.lateness})
 	}
-	r := p.newRun(l, tables)
+	if err != nil {
+		return nil, err
+	}
+	return r.rows(), nil
+}
+
+// rehearsal is what a run has found whose rows could not be streamed yet. See rowWriter.
+type rehearsal struct {
+	out      *rowWriter
+	lateness int64
+}
+
+// run is one run, after that rehearsal unless it is nil.
+func (p *Program) run(
+	l Limits, tables []*LookupTable, sources []iter.Seq[*Message], after *rehearsal,
+) (r *selectRun, err error) {
+	if p.join != nil {
+		return p.runJoin(l, tables, sources, after)
+	}
+	r = p.newRun(l, tables, after)
 	scan := r.scanRecords
 	if files, ok := r.decoder.(FileDecoder); ok {
 		r.files, scan = files, r.scanFiles
 	}
-	if p.Limit == 0 {
-		return r.finish()
+	if p.Limit != 0 {
+		if err := scan(sources[0]); err != nil {
+			return nil, err
+		}
 	}
-	if err := scan(sources[0]); err != nil {
-		return nil, err
-	}
-	return r.finish()
+	return r, r.finish()
 }
 
 // scanRecords is the hot loop. A statement is not continued from where it has stopped, so unlike execution.take, it
@@ -114,7 +94,10 @@ func (r *selectRun) scanRecords(messages iter.Seq[*Message]) (err error) {
 				work += row.copiedBytes
 				break
 			}
-			if err = r.showRow(); err != nil || r.ranked.closed() {
+			if !r.ranked.admits(row.output) {
+				break
+			}
+			if err = r.addAdmitted(row.output); err != nil || r.closed() {
 				return err
 			}
 			work += len(r.ranked.text)
@@ -127,7 +110,7 @@ func (r *selectRun) scanRecords(messages iter.Seq[*Message]) (err error) {
 // limitReached names the limit that ends the scan, if one does.
 func (r *selectRun) limitReached() string {
 	switch l := &r.limits; {
-	case r.groups != nil && l.StateBytes > 0 && r.groups.countedBytes() > l.StateBytes:
+	case !r.fits(), r.checkTexts() != nil: // finish reports the latter
 		return "memory"
 	case l.Expired != nil && l.Expired():
 		return "time"
@@ -138,23 +121,27 @@ func (r *selectRun) limitReached() string {
 // scanFiles is scanRecords for messages that hold many records.
 func (r *selectRun) scanFiles(messages iter.Seq[*Message]) error {
 	for m := range messages {
-		if more, err := r.take(m); !more || err != nil || r.ranked.closed() {
+		if more, err := r.take(m); !more || err != nil || r.closed() {
 			return err
 		}
 	}
 	return nil
 }
 
-func (p *Program) newRun(l Limits, tables []*LookupTable) *selectRun {
-	r := &selectRun{ranked: ranking{rankRules: p.rankRules()}}
-	if p.PerWindow {
-		r.ranked.rankRules = rankRules{limit: unlimited}
+func (p *Program) newRun(l Limits, tables []*LookupTable, after *rehearsal) *selectRun {
+	r := &selectRun{ranked: ranking{rankRules: p.rankRules()}, out: newRowWriter(p.Columns, &l)}
+	if after != nil {
+		after.out.text = nil
+		r.out.takeNames(after.out)
+	} else {
+		r.out.rehearsal = (l.ColumnsFirst && r.out.starAt >= 0) || (p.join != nil && !p.Grouped && p.Order == nil)
 	}
-	r.ranked.rowsMax = least(l.Rows, rowsMax)
-	r.ranked.bytesMax = cmp.Or(l.StateBytes/2, unlimited)
+	r.ranked.bytesMax = 0
+	r.ranked.raise, r.ranked.pause = r.raiseRanked, l.pause
 	r.evaluator = newSelectEvaluator(p, tables, newSelectCounts(p, tables))
-	r.limits, r.outputMax = l, l.outputMax()
+	r.limits, r.fits = l, r.reserve
 	r.limits.Rows, r.limits.OutputBytes = 0, 0 // they apply to the rows that are shown, not to all groups
+	r.limitRows(r.sql.calc, r.sql.output)
 	r.result.Next = map[PartitionKey]uint64{}
 	if p.Grouped {
 		r.groups = newAggregation(p.query)
@@ -168,21 +155,130 @@ func (p *Program) newRun(l Limits, tables []*LookupTable) *selectRun {
 	return r
 }
 
-func (r *selectRun) showRow() error {
-	if !r.ranked.admits(r.sql.output) {
+// limitRows applies Limits.RowBytes, and has the buffer of calc counted. o may be nil.
+func (r *selectRun) limitRows(calc *calculator, o *projection) {
+	calc.textsMax = least(r.limits.RowBytes, exprTextBytesMax)
+	r.calcs = append(r.calcs, calc)
+	if o != nil {
+		o.bytesMax = least(r.limits.RowBytes, rowBytesMax)
+	}
+}
+
+// checkTexts fails the run if a text was NULL only because this server is small. No result may depend on that.
+func (r *selectRun) checkTexts() error {
+	for _, c := range r.calcs {
+		if c.overlong && c.textsMax < exprTextBytesMax {
+			return errRowBytes("the texts that are computed for one row exceed", c.textsMax, "make them shorter")
+		}
+	}
+	return nil
+}
+
+// reserve reports whether the run may keep the memory that it has now.
+func (r *selectRun) reserve() bool {
+	// A sort takes half as much again as its rows, whose list is copied when it grows.
+	state := r.groupBytes() + max(r.ranked.bytes, r.ranked.bytesMax)*3/2 + r.ranked.seenBytes
+	buffers := r.out.memoryBytes() + cap(r.ranked.text)
+	for _, c := range r.calcs {
+		buffers += 2 * cap(c.texts) // see calculator.grow
+	}
+	r.heldBytes = state + buffers
+	return r.limits.fits(state+r.joinBytes, buffers)
+}
+
+// raiseRanked gives the sort more space, if there is any.
+func (r *selectRun) raiseRanked() bool {
+	had := r.ranked.bytesMax
+	r.ranked.bytesMax = max(had+had/4, rankedBytesFirst)
+	if r.reserve() {
+		return true
+	}
+	r.ranked.bytesMax = had
+	return false
+}
+
+// closed reports whether no further row can matter.
+func (r *selectRun) closed() bool {
+	return r.out.cutBy != "" || (r.ranked.cutBy != "" && r.limits.Whole) || (r.ranked.closed() && !r.sql.PerWindow)
+}
+
+// gaveUp reports whether the result is truncated, and of no use then.
+func (r *selectRun) gaveUp() bool {
+	return r.limits.Whole && cmp.Or(r.result.TruncatedBy, r.out.cutBy) != ""
+}
+
+func (r *selectRun) showRow() error { return r.offer(r.sql.output) }
+
+// offer adds the row at hand if the ranking admits it.
+func (r *selectRun) offer(o *projection) error {
+	if !r.ranked.admits(o) {
 		return nil
 	}
-	return r.ranked.add(r.sql.output, Row{})
+	return r.addAdmitted(o)
+}
+
+// addAdmitted gives the row at hand to the sort, or without ORDER BY straight to the result.
+func (r *selectRun) addAdmitted(o *projection) (err error) {
+	if r.ranked.order != nil {
+		return r.ranked.add(o, Row{})
+	}
+	if r.ranked.text, err = o.appendRow(r.ranked.text[:0]); err != nil {
+		return err
+	}
+	r.ranked.given++
+	return r.write(r.ranked.text)
+}
+
+func (r *selectRun) write(row []byte) error {
+	if err := r.checkTexts(); err != nil {
+		return err
+	}
+	return r.out.write(row)
+}
+
+// writeRanked moves the sorted rows to the result, and begins the ranking anew.
+func (r *selectRun) writeRanked() error {
+	if r.ranked.cutBy != "" && r.limits.Whole {
+		r.out.cutBy = r.ranked.cutBy
+		return nil
+	}
+	rows, cutBy := r.ranked.finish()
+	for i := range rows {
+		if err := r.write(rows[i].JSON); err != nil {
+			return err
+		}
+		rows[i] = rankedRow{}
+		if i%pacedItems == pacedItems-1 {
+			r.limits.pause()
+		}
+	}
+	r.out.cutBy = cmp.Or(r.out.cutBy, cutBy)
+	return nil
 }
 
 // runJoin starts over with each pass of the join.
-func (p *Program) runJoin(l Limits, tables []*LookupTable, left, right iter.Seq[*Message]) (*Rows, error) {
-	var r *selectRun
-	pass, err := p.join.pass(Limits{StateBytes: l.StateBytes, Expired: l.Expired}, left, right, func(j *joinRun) {
-		r = p.newRun(l, tables)
+func (p *Program) runJoin(
+	l Limits, tables []*LookupTable, sources []iter.Seq[*Message], after *rehearsal,
+) (r *selectRun, err error) {
+	join, limits := *p.join, Limits{StateBytes: l.StateBytes, Expired: l.Expired}
+	if after != nil {
+		join.latenessMs = after.lateness
+	}
+	limits.Reserve = func(bytes int) bool {
+		r.joinBytes = bytes
+		return l.Reserve == nil || l.Reserve(bytes+r.heldBytes)
+	}
+	streamed := false
+	pass, err := join.pass(limits, sources[0], sources[1], func(j *joinRun) {
+		streamed = streamed || (r != nil && r.out.streamed)
+		r = p.newRun(l, tables, after)
+		r.lateness = j.latenessMs
 		j.feed(r.sql)
 		j.emit = func(pair *pair) bool { return r.takePair(j, pair) }
 		j.proceeds = func() bool { return r.proceeds(j) }
+		if streamed {
+			r.err, j.stoppedBy = errInputChanged, "output"
+		}
 	})
 	if err = cmp.Or(err, r.err); err != nil {
 		return nil, err
@@ -198,7 +294,7 @@ func (p *Program) runJoin(l Limits, tables []*LookupTable, left, right iter.Seq[
 		r.result.Skipped += side.skipped
 		r.result.FirstSkipped = cmp.Or(r.result.FirstSkipped, side.firstSkipped)
 	}
-	return r.finish()
+	return r, r.finish()
 }
 
 // stoppedByLimit ends a join that has all its rows.
@@ -220,15 +316,15 @@ func (r *selectRun) takePair(j *joinRun, p *pair) bool {
 	switch {
 	case !r.proceeds(j):
 		return false
-	case r.groups != nil && r.limits.StateBytes > 0 && r.groups.countedBytes()+j.buf.occupied() > r.limits.StateBytes:
+	case r.outgrown(), r.groups == nil && r.result.Matched%expiryMessages == 0 && !r.fits():
 		j.stoppedBy = "memory"
 		return false
-	case !r.ranked.closed():
+	case !r.closed():
 		r.err = r.addPair(p)
 	}
 	if r.err != nil {
 		j.stoppedBy = "output"
-	} else if r.ranked.closed() && (!r.tookOuter || j.finishing) { // else a later message may be that row's partner
+	} else if r.closed() && (!r.tookOuter || j.finishing) { // else a later message may be that row's partner
 		j.stoppedBy = stoppedByLimit
 	}
 	return j.stoppedBy == ""
@@ -250,81 +346,83 @@ func (r *selectRun) addPair(p *pair) error {
 	return nil
 }
 
-func (r *selectRun) finish() (*Rows, error) {
+// finish makes the rows that had to wait for the last message.
+func (r *selectRun) finish() error {
+	if err := r.checkTexts(); err != nil || r.gaveUp() {
+		return err
+	}
 	if err := r.sql.checkLookups(); err != nil {
-		return nil, err
+		return err
 	}
 	if r.groups != nil {
 		if err := r.showGroups(); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	if err := r.sql.counts.check(); err != nil {
-		return nil, err
+	if err := cmp.Or(r.checkTexts(), r.sql.counts.check()); err != nil || r.gaveUp() {
+		return err
 	}
-	found := &Rows{
-		Scanned: r.result.Scanned, Matched: r.result.Matched, Skipped: r.result.Skipped,
-		FirstSkipped: r.result.FirstSkipped, counts: r.sql.counts,
-	}
-	found.rows, found.TruncatedBy = r.ranked.finish()
-	size := 0
-	for i := range found.rows {
-		size += len(found.rows[i].JSON) + 1
-		if size > r.outputMax && i > 0 {
-			found.rows, found.TruncatedBy = found.rows[:i], "output"
-			break
-		}
-	}
-	found.nameColumns(r.sql.Columns)
-	found.TruncatedBy = cmp.Or(r.result.TruncatedBy, found.TruncatedBy)
-	found.Count, found.Truncated = len(found.rows), found.TruncatedBy != ""
-	found.warn()
-	found.warnOfTables(r.sql)
-	return found, nil
+	return r.writeRanked()
 }
 
-// showGroups ranks the rows of all groups.
+// rows completes the result.
+func (r *selectRun) rows() *Rows {
+	found := r.out.Rows // a copy, which keeps nothing else alive
+	found.Scanned, found.Matched = r.result.Scanned, r.result.Matched
+	found.Skipped, found.FirstSkipped = r.result.Skipped, r.result.FirstSkipped
+	found.counts = r.sql.counts
+	found.TruncatedBy = cmp.Or(r.result.TruncatedBy, r.out.cutBy)
+	found.Truncated = found.TruncatedBy != ""
+	found.warn()
+	found.warnOfTables(r.sql)
+	return &found
+}
+
+// showGroups offers the rows of all groups.
 func (r *selectRun) showGroups() error {
 	a, p := r.groups, r.sql.Program
-	a.closeAll()
 	row := newGroupRow(p, r.sql.counts)
-	into := &r.ranked
-	if p.PerWindow {
-		into = &ranking{rankRules: p.rankRules()}
+	r.limitRows(row.calc, row.projection)
+	groups := a.batchRows(r.limits.pause)
+	if a.q.window.none() && p.Order != nil && !p.Distinct { // a top ten need not sort all groups first
+		groups, r.ranked.ties = a.plainRows(func([]int32) {}), a.comparePlain
 	}
-	for g := a.next(); g != nil && !r.ranked.closed(); g = a.next() {
-		start := g.start
-		if row.read(a) && into.admits(row.projection) {
-			if err := into.add(row.projection, Row{}); err != nil {
+	var start int64
+	stoppedBy := ""
+	for g, cells := range groups {
+		if p.PerWindow && g.start != start {
+			if err := r.writeRanked(); err != nil {
 				return err
 			}
 		}
-		work := row.work(a)
-		a.closeNext()
-		if next := a.next(); p.PerWindow && (next == nil || next.start != start) {
-			rows, _ := into.finish()
-			for _, ranked := range rows {
-				r.ranked.keep(ranked)
-			}
-		}
-		if by := r.stopsShowing(into, work); by != "" && a.next() != nil && !r.ranked.closed() {
-			r.result.TruncatedBy = cmp.Or(r.result.TruncatedBy, by)
+		if r.closed() {
 			break
 		}
+		if stoppedBy != "" {
+			r.result.TruncatedBy = cmp.Or(r.result.TruncatedBy, stoppedBy)
+			break
+		}
+		start, r.ranked.group = g.start, cells[0]
+		if row.readGroup(a, g, cells) {
+			if err := r.offer(row.projection); err != nil {
+				return err
+			}
+		}
+		stoppedBy = r.stopsShowing(row.work(a))
 	}
 	return nil
 }
 
 // stopsShowing names the limit that keeps the next group from being shown, if one does. A run that is out of time
 // still shows its groups, but not without end: one message can be in a thousand windows.
-func (r *selectRun) stopsShowing(into *ranking, work int) string {
+func (r *selectRun) stopsShowing(work int) string {
 	r.unread += work
 	switch {
-	case r.limits.StateBytes > 0 && into.memoryBytes() > r.limits.StateBytes:
-		return "memory"
-	case r.limits.Expired == nil || r.unread < expiryMessages*groupWork:
+	case r.unread < expiryMessages*groupWork:
 		return ""
-	case r.limits.Expired():
+	case !r.fits():
+		return "memory"
+	case r.limits.Expired != nil && r.limits.Expired():
 		r.overtime += r.unread
 	}
 	r.unread = 0
@@ -332,34 +430,6 @@ func (r *selectRun) stopsShowing(into *ranking, work int) string {
 		return "time"
 	}
 	return ""
-}
-
-// nameColumns lists the named columns and, in place of the first *, the other members of the rows. It drops the rows
-// from the first whose members make too many.
-func (r *Rows) nameColumns(columns []Column) {
-	known := map[string]bool{}
-	r.Columns = []string{}
-	for _, c := range columns {
-		if !c.isStar() {
-			r.Columns, known[c.Name] = append(r.Columns, c.Name), true
-		}
-	}
-	star := slices.IndexFunc(columns, func(c Column) bool { return c.isStar() })
-	var others []string
-	for i := 0; star >= 0 && i < len(r.rows); i++ {
-		before := len(others)
-		for quoted := range members(r.rows[i].JSON) {
-			if name := unquoted(quoted); !known[string(name)] {
-				others, known[string(name)] = append(others, string(name)), true
-			}
-			if len(others) > resultColumnsMax {
-				others = others[:before]
-				r.rows, r.TruncatedBy = r.rows[:i], "output"
-				break
-			}
-		}
-	}
-	r.Columns = slices.Insert(r.Columns, max(star, 0), others...)
 }
 
 func (r *Rows) warn() {

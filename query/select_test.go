@@ -169,7 +169,7 @@ func TestATruncatedSelectIsTheBeginningOfTheWholeResult(t *testing.T) {
 		}[r.IntN(8)]
 		statement = strings.Replace(statement, "%d", fmt.Sprint(r.IntN(80)), 1)
 		_, whole := all.run(t, statement, query.Limits{})
-		limits := query.Limits{Rows: r.IntN(120), StateBytes: r.IntN(80_000), OutputBytes: r.IntN(30_000)}
+		limits := query.Limits{StateBytes: r.IntN(80_000), OutputBytes: r.IntN(30_000)}
 		found, rows := all.run(t, statement, limits)
 		if len(rows) > len(whole) || !slices.Equal(rows, whole[:len(rows)]) ||
 			(len(rows) < len(whole) && !found.Truncated) {
@@ -178,8 +178,8 @@ func TestATruncatedSelectIsTheBeginningOfTheWholeResult(t *testing.T) {
 		}
 		truncated[found.TruncatedBy]++
 	}
-	if len(truncated) != 4 {
-		t.Errorf("the runs ended by %v; want rows, memory, output and nothing", truncated)
+	if len(truncated) != 3 {
+		t.Errorf("the runs ended by %v; want memory, output and nothing", truncated)
 	}
 }
 

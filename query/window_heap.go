@@ -60,7 +60,11 @@ func (a *aggregation) closesBefore(g, h *group) bool {
 	case g.start != h.start:
 		return g.start < h.start
 	}
-	x, y := a.keys.get(g.key), a.keys.get(h.key)
+	return keyBefore(a.keys.get(g.key), a.keys.get(h.key))
+}
+
+// keyBefore orders the keys of groups by their values.
+func keyBefore(x, y []byte) bool {
 	for len(x) > 8 && len(y) > 8 && Kind(x[0]) == Int && Kind(y[0]) == Int {
 		if m, n := binary.LittleEndian.Uint64(x[1:]), binary.LittleEndian.Uint64(y[1:]); m != n {
 			return int64(m) < int64(n)

@@ -74,13 +74,21 @@ func (m *memoryLimit) countLogIndex(stored int64) {
 	}
 }
 
-// cacheLimit gives the cache of records the memory that clients could still fill, and an eighth of their limit besides.
+// queryLimit gives queries half of the heap, less what clients have stored, but at least an eighth. So they take
+// nothing from what may be stored.
+func (s *Server) queryLimit() int64 {
+	heap := s.o.Config.HeapBytes()
+	return max(heap/2-s.storedBytes(), heap/8)
+}
+
+// cacheLimit gives the cache of records the memory that clients could still fill and queries do not use, and an eighth
+// of the clients' limit besides.
 func (s *Server) cacheLimit() int64 {
 	limit := s.store.memory.limit
 	if limit == 0 {
 		return recordcache.BytesMax
 	}
-	return max(limit-s.storedBytes(), 0) + limit/8
+	return max(limit-s.storedBytes()-s.broker.QueryBytes(), 0) + limit/8
 }
 
 // storedBytesLeast is below the limit of any node that has the recommended memory.

@@ -93,6 +93,7 @@ var workingKinds = []memoryKind{
 	{label: "tier_cache", bytes: func(s *Server) int64 { return s.store.remote.MemoryBytes() }},
 	{label: "batches", bytes: func(s *Server) int64 { return int64(s.store.log.Expanded().Bytes) }},
 	{label: "records", bytes: func(s *Server) int64 { return s.broker.Cache().Stats().Bytes }},
+	{label: "queries", bytes: func(s *Server) int64 { return s.broker.QueryBytes() }},
 	{label: "stripes", bytes: func(s *Server) int64 { return s.store.log.StripeBytes() }},
 	{label: "connections", bytes: func(s *Server) int64 { return int64(s.listener.Conns()) * connBytes }},
 }

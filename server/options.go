@@ -199,6 +199,9 @@ func (s *Server) brokerOptions() broker.Options {
 		broker.ScheduleKind: broker.RunSchedule, push.Kind: s.secrets.push.Run, link.Kind: s.secrets.links.Run,
 		tier.Kind: st.tiers.Run,
 	}
+	if c.HeapBytes() > 0 {
+		o.QueryBytes = s.queryLimit
+	}
 	o.Creators = s.secrets.tokens
 	o.Needs, o.OnApplied = s.secrets.links.Needs, st.tiers.Wake
 	if router := s.secrets.router; router != nil {

@@ -102,6 +102,10 @@ type Request struct {
 	// Progress reports that the response is taking a while. A client that accepts JSON lines is sent the line, and
 	// later the response as the last line. Any goroutine may call it.
 	Progress func(line []byte)
+	// Send begins or continues a response of that content type. It ends when the handler returns, with the Header of
+	// its Response as the trailer, or breaks off with its error. Send is nil if the client could not tell those apart.
+	// The chunk must not change until taken is closed.
+	Send func(contentType string, chunk []byte) (taken <-chan struct{})
 
 	pace broker.Pacer
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"strconv"
 	"time"
 
 	"ayder/api/wire"
@@ -52,6 +53,7 @@ func (r *Request) runTask(e eval.Evaluation) (none Response, _ error) {
 	}
 	r.Began = cmp.Or(r.Began, netpoll.Now())
 	t := &eval.Task{Evaluation: e, Began: r.Began, Timeout: time.Duration(timeoutMs) * time.Millisecond}
+	t.Partial, _ = strconv.ParseBool(r.Query["partial"])
 	t.Progress = func(scanned, total uint64) {
 		r.Progress(fmt.Appendf(nil, `{"progress":{"scanned":%d,"total":%d,"elapsed_ms":%d}}`+"\n",
 			scanned, total, (netpoll.Now()-r.Began)/1e6))

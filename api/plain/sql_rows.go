@@ -38,18 +38,26 @@ func (r *Request) rowFormat() string {
 }
 
 func (r *Request) selectRows(s *eval.Statement) (any, error) {
-	q := &eval.SQLQuery{Statement: s, Format: r.rowFormat()}
+	q := &eval.SQLQuery{Statement: s, Format: r.rowFormat(), MaxBytes: r.number("max_bytes", 0)}
+	if r.Send != nil {
+		q.Send = func(chunk []byte) <-chan struct{} {
+			r.ReleaseReserved()
+			return r.Send(cmp.Or(rowTypes[q.Format], wire.JSONType), chunk)
+		}
+	}
 	response, err := r.runTask(q)
-	if err != nil || q.Format == eval.RowsAsJSON {
-		return response, r.atTable(s, err)
+	switch {
+	case err != nil:
+		return nil, r.atTable(s, err)
+	case q.Format == eval.RowsAsJSON && q.Streamed:
+		<-q.Send(response.Body) // A large body could make Serve run the query again.
+		return Response{Status: 200}, nil
+	case q.Format == eval.RowsAsJSON:
+		return response, nil
 	}
 	var rest besideRows
 	if err := json.Unmarshal(response.Body, &rest); err != nil {
 		return nil, err
-	}
-	if partial, _ := strconv.ParseBool(r.Query["partial"]); rest.Truncated && !partial {
-		return nil, wire.ErrTruncated.With("the result is truncated by its %s limit, which format %s cannot show; "+
-			"narrow the query, or accept a part of it with partial=true", rest.TruncatedBy, q.Format)
 	}
 	return Response{Status: 200, ContentType: rowTypes[q.Format], Header: rest.header(), Body: q.Rows}, nil
 }

@@ -128,6 +128,7 @@ type Answer struct {
 	Status      int
 	ContentType string
 	Header      string // further lines, each with CRLF
+	Trailer     string // the same, after a stream
 	Body        []byte // after HEAD, only its length counts
 	Stream      bool
 	MidPage     bool   // Body is a part of a page, and not its last

@@ -14,6 +14,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 )
@@ -104,6 +105,9 @@ func (p *Proxy) Do(ctx context.Context, to Target, r *Request, stream func(*Answ
 		return nil, errors.New("the response has no Content-Length")
 	} else if a.Stream {
 		err = relay(ctx, response.Body, a, r, stream)
+		var trailer strings.Builder
+		_ = response.Trailer.Write(&trailer) // which a Builder cannot fail
+		a.Trailer = trailer.String()
 		reusable = err == nil && writeErr == nil && !response.Close
 		return a, err
 	}

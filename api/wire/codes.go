@@ -32,7 +32,7 @@ var statuses = map[int][]*problem.Error{
 	412: {problem.UnexpectedOffset, ErrPrecondition},
 	413: {problem.TooLarge},
 	416: {problem.OffsetOutOfRange},
-	422: {problem.OutputTooLarge},
+	422: {problem.OutputTooLarge, problem.Truncated},
 	500: {problem.StorageFailed, problem.Damaged, problem.Internal},
 	503: {
 		problem.Overloaded, problem.Starting, problem.NoLeader, problem.NodeRemoved,
@@ -80,7 +80,6 @@ var (
 	ErrNotRegistered = define(404, "not_registered", "The registry has no such subject, version, schema or setting")
 	ErrIncompatible  = define(409, "incompatible_schema", "The schema is incompatible with a version of the subject")
 	ErrUnprocessable = define(422, "registry_refusal", "The schema registry cannot accept the request")
-	ErrTruncated     = define(422, "truncated_result", "The result is truncated, and its format cannot show that")
 
 	ErrOtherCluster   = define(307, "redirect_to_cluster", "The name is in another cluster; ask again at Location")
 	ErrUnknownCluster = define(400, "unknown_cluster", "The routes have no cluster of that name")

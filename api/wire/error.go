@@ -116,6 +116,8 @@ func From(err error) *Error {
 		e.Fields = `,"position":` + string(jsonscan.AppendString(nil, []byte(*p.Position)))
 	case p.Place != nil:
 		e.Fields = fmt.Sprintf(`,"line":%d,"column":%d`, p.Place.Line, p.Place.Column)
+	case p.Limit != "":
+		e.Fields = fmt.Sprintf(`,"truncated_by":%q`, p.Limit)
 	case p.Resets != nil:
 		e.Fields = string(AppendResets(nil, p.Resets))
 	case p.Acked > 0:

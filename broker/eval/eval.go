@@ -22,6 +22,7 @@ type Env struct {
 	StepBytesMax int // space in a batch for one step of a pipeline
 	Memory       budget.Budget
 	StateMemory  *StateMemory
+	QueryMemory  *QueryMemory
 	Chains       *Chains
 	BufferMemory *StateMemory // for what pipelines keep from one turn to the next
 

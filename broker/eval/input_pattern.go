@@ -132,18 +132,19 @@ func (t *Task) appendDeleted(b []byte) []byte {
 	return append(b[:len(b)-1], ']')
 }
 
-// reserve takes memory for the partitions of a pattern from what the evaluation may remember.
-func (t *Task) reserve(in *Input, bytes int) error {
+// reservePattern takes memory for the partitions of a pattern.
+func (t *Task) reservePattern(in *Input, bytes int) error {
 	if in.pattern == nil {
 		return nil
 	}
-	t.reserved += bytes
-	if t.reserved > t.env.stateBytesMax()/8*7 {
-		return problem.LimitReached.With("pattern %q matches %d partitions, too many for the %d bytes of memory that "+
-			"this request may use; narrow it, or give the server more memory",
-			in.pattern.Glob, len(in.extents), t.env.stateBytesMax())
+	most := t.env.patternBytesMax()
+	t.patternBytes += bytes
+	if t.patternBytes <= most/8*7 && t.reserve(bytes) {
+		return nil
 	}
-	return nil
+	return t.memoryRefusal(problem.LimitReached.With("pattern %q matches %d partitions, too many for the %d bytes of "+
+		"memory that this request may use; narrow it, or give the server more memory",
+		in.pattern.Glob, len(in.extents), most))
 }
 
 // unread counts the partitions that have messages to read.

@@ -66,8 +66,8 @@ func (t *Task) joinScans(w *Worker) ([]*scan, error) {
 	scans := []*scan{t.scan(0, w), t.scan(1, w)}
 	for _, s := range scans {
 		n := max(1, s.unread())
-		s.pageBytes = min(max(patternPageBytesMin, t.env.stateBytesMax()/4/n), patternPageBytesMax)
-		if err := t.reserve(s.Input, n*(patternMergeBytes+s.pageBytes)); err != nil {
+		s.pageBytes = min(max(patternPageBytesMin, t.env.patternBytesMax()/4/n), patternPageBytesMax)
+		if err := t.reservePattern(s.Input, n*(patternMergeBytes+s.pageBytes)); err != nil {
 			return nil, err
 		}
 	}

@@ -6,12 +6,27 @@ import "time"
 const (
 	queryProgressEvery = time.Second            // between two lines of progress
 	queryTurn          = 20 * time.Millisecond  // each for this long at a time
-	queryStateBytesMax = 64 << 20               // what an evaluation remembers
-	queryOutputMax     = 16 << 20               // bytes of rows, and of aggregates, in an answer
+	queryOutputMax     = 16 << 20               // bytes of rows, and of aggregates, in an answer that is not streamed
+	queryRowBytesMax   = 16 << 20               // of one row of a SELECT
+	queryRowSlackBytes = 64 << 10               // by which a row may be longer than the longest message
 	paceEvery          = 500 * time.Microsecond // of work, after which an evaluation rests if producers are at work
 	queryPauseFactor   = 12                     // times as long as it has worked,
 	pipePauseFactor    = 3                      // or a pipeline, which has to keep up with them,
 	pacePauseMax       = 50 * time.Millisecond  // at most
+)
+
+// The memory of queries.
+const (
+	queryMemoryDefault = 4 << 30  // of all together, if the machine's is not known
+	queryMemorySmall   = 1 << 20  // a query up to this size may use the last of the budget
+	queryMemoryStep    = 64 << 10 // that is reserved at a time
+)
+
+// Limits of a streamed result.
+const (
+	streamChunkBytes = 256 << 10            // that are sent at a time
+	streamBytes      = 4 * streamChunkBytes // of memory for its chunks and its worker
+	streamWaitMax    = 10 * time.Minute     // for its client, in all
 )
 
 // Limits of scans.
@@ -31,14 +46,15 @@ const (
 
 // Limits of time ranges.
 const (
-	seekLatenessMs  = 60_000          // how far past its end a range is read, unless the source says
-	seekEndRun      = 16              // messages in a row beyond that, which end it
+	seekEndRun      = 16              // messages in a row past a range and its lateness, which end it
 	seekEndMessages = 16 << 10        // that are looked through for the end, ahead of the scan
 	seekOvertime    = 5 * time.Second // after its time is up, until an evaluation that still seeks fails
 )
 
 // Memory for each partition of a pattern.
 const (
+	patternBytesMax = 64 << 20 // of all of them
+
 	patternExtentBytes = 160 // its extent, and its offsets in the request and the result
 	patternSearchBytes = 128 // its cursor in a search, without hits
 	patternMergeBytes  = 448 // its cursor and its offsets in a join, without a page

@@ -102,11 +102,11 @@ func (t *Task) loadTable(source int, w *Worker, table *query.LookupTable) error 
 		switch {
 		case err != nil:
 			return err
-		case table.MemoryBytes() > limits.StateBytes:
-			return problem.BadQuery.With("table %q does not fit in the query's memory of %d MiB; use fewer of its "+
-				"columns, or a pipeline", l.topic.Name(), t.env.stateBytesMax()>>20)
+		case !t.holdMemory(table.MemoryBytes()):
+			return t.memoryRefusal(problem.BadQuery.With("table %q does not fit in the query's memory of %d MiB; use "+
+				"fewer of its columns, or give the server more memory", l.topic.Name(), t.env.QueryMemory.most()>>20))
 		case done:
-			t.reserved += table.MemoryBytes()
+			t.reserved, t.heldBytes = t.reserved+table.MemoryBytes(), 0
 			in.extents = l.extents // for the progress
 			return nil
 		case limits.Expired():

@@ -100,9 +100,7 @@ func (g *pager) get(c *mergeCursor, i int, m *query.Message) (there bool, err er
 // until the next is asked for.
 func (s *scan) byTime(clock query.Clock) iter.Seq[*query.Message] {
 	return func(yield func(*query.Message) bool) {
-		for i := range s.extents {
-			s.extents[i].next = s.extents[i].first
-		}
+		s.rewind()
 		switch {
 		case s.err != nil:
 		case len(s.extents) <= 1:

@@ -86,7 +86,7 @@ func TestAQueryReadsEachTopicOfAPatternOnce(t *testing.T) {
 
 func TestTheMergeOfAPatternStaysWithinItsMemory(t *testing.T) {
 	const topics, each = 2000, 40
-	const pageBytes = queryStateBytesMax / 4 / 10_000
+	const pageBytes = patternBytesMax / 4 / 10_000
 	for _, c := range []struct{ pageBytes, valueBytes, readsMax int }{
 		{pageBytes, 50, each / 5},
 		{pageBytes, 500, each},
@@ -134,6 +134,7 @@ func TestATimeRangeIsSought(t *testing.T) {
 			r.add(ms, 1, slices.Repeat([]uint64{ms}, 10)...)
 		}
 	}
+	aMinute := new(int64(minute))
 	for _, c := range []struct {
 		name       string
 		fill       func(r *countingReader)
@@ -141,20 +142,20 @@ func TestATimeRangeIsSought(t *testing.T) {
 		want       int
 		visitsMax  int
 	}{
-		{"the server's timestamps", func(r *countingReader) { inOrder(r, 0, 20*hour) }, nil, 100, 15},
+		{"the server's timestamps", func(r *countingReader) { inOrder(r, 0, 20*hour) }, aMinute, 100, 15},
 		{"a clock that is ahead", func(r *countingReader) {
 			r.add(0, 1, from, 30*hour)
 			inOrder(r, 0, from+minute)
 			r.add(from, 1, timesFrom(30*hour, 100)...)
 			inOrder(r, from+minute, 20*hour)
-		}, nil, 101, 230}, // two pages are read before it seeks again
+		}, aMinute, 101, 230}, // two pages are read before it seeks again
 		{"late by less than a minute, and by more", func(r *countingReader) {
 			inOrder(r, 0, to)
 			r.add(to+minute-1, 1, timesFrom(to, 100)...)
 			r.add(to+minute-1, 1, to-1, from, from-1)
 			inOrder(r, to+minute, to+hour)
 			r.add(to+hour, 1, from)
-		}, nil, 102, 20},
+		}, aMinute, 102, 20},
 		{"late by what is allowed", func(r *countingReader) {
 			inOrder(r, 0, to+hour)
 			r.add(to+hour, 1, from)
@@ -167,7 +168,7 @@ func TestATimeRangeIsSought(t *testing.T) {
 			for range 1000 {
 				r.add(100*hour, 1, to+hour)
 			}
-		}, nil, 2, 25},
+		}, aMinute, 2, 25},
 	} {
 		var r countingReader
 		c.fill(&r)

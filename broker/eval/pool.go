@@ -69,6 +69,7 @@ type Worker struct {
 	began    int64 // its turn
 	hasTurn  bool
 	replaced bool          // by a stand-in, so its goroutine ends with the job
+	counted  bool          // among the pool's StandIns
 	seat     *budget.Claim // of its job, if Do has added that
 }
 
@@ -181,7 +182,9 @@ func (p *Pool) work() {
 		w.endTurn()
 		if w.replaced {
 			w.close()
-			p.standIns.Add(-1)
+			if w.counted {
+				p.standIns.Add(-1)
+			}
 			return
 		}
 		p.putWorker(w)
@@ -212,9 +215,8 @@ func (w *Worker) close() {
 func (w *Worker) aside(wait func()) {
 	p := w.pool
 	if !w.replaced {
-		if w.replaced = p.standIns.Add(1) <= int64(p.options.StandIns); w.replaced {
-			p.done.Go(p.work)
-			w.seat.Release()
+		if w.counted = p.standIns.Add(1) <= int64(p.options.StandIns); w.counted {
+			w.replace()
 		} else {
 			p.standIns.Add(-1)
 		}
@@ -227,6 +229,20 @@ func (w *Worker) aside(wait func()) {
 	case <-time.After(returnWaitMax):
 	}
 	w.began = netpoll.Now()
+}
+
+// leave is aside for jobs whose number the caller bounds: they always get a stand-in.
+func (w *Worker) leave(wait func()) {
+	if !w.replaced {
+		w.replace()
+	}
+	w.aside(wait)
+}
+
+func (w *Worker) replace() {
+	w.replaced = true
+	w.pool.done.Go(w.pool.work)
+	w.seat.Release()
 }
 
 // takeWorker returns the one that was used last: its reader may still hold the section that a client goes on with.

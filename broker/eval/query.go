@@ -41,6 +41,9 @@ func (q queryEvaluation) answer(t *Task, w *Worker) ([]byte, error) {
 		return nil, err
 	}
 	w.pool.scanned.Add(uint64(found.Scanned))
+	if found.PartialTotals && !t.Partial {
+		return nil, t.truncated(found.TruncatedBy, smallerAggregates(found.TruncatedBy))
+	}
 	b := t.appendDeleted(found.AppendJSON(t.beginAnswer()))
 	b = append(b, `,"source":`...)
 	b = t.Inputs[0].appendSource(b, found)

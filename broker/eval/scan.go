@@ -107,13 +107,20 @@ func (s *scan) byPartition(env *Env) iter.Seq[*query.Message] {
 	})
 	return func(yield func(*query.Message) bool) {
 		var m query.Message
-		for i := range s.extents {
+		s.rewind()
+		for i := 0; i < len(s.extents) && s.err == nil; i++ {
 			for at := &s.extents[i]; at.next < at.end; {
 				if !s.yieldPage(at, scanPageMessages, &m, yield) {
 					return
 				}
 			}
 		}
+	}
+}
+
+func (s *scan) rewind() {
+	for i := range s.extents {
+		s.extents[i].next = s.extents[i].first
 	}
 }
 

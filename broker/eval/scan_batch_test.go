@@ -74,7 +74,7 @@ func (r *batchReader) Read(
 func (r *batchReader) shown(byPartition bool, next, end uint64) (all []string, _ error) {
 	s := scan{Input: &Input{turn: scanTurnMessages}, reader: r, page: new(scanPage)}
 	for n := range uint32(2) {
-		s.extents = append(s.extents, extent{stream: record.Stream{Partition: n}, next: next, end: end})
+		s.extents = append(s.extents, extent{stream: record.Stream{Partition: n}, first: next, next: next, end: end})
 	}
 	messages := s.all()
 	r.keep, r.expanded = nil, 0
@@ -155,7 +155,9 @@ func TestAPageKeepsNoBatchThatIsOutOfRange(t *testing.T) {
 	}
 	times := timeRange{2000, 3000}
 	s := scan{
-		Input:  &Input{source: &query.Source{FromTsMs: &times.fromMs, ToTsMs: &times.toMs}},
+		Input: &Input{source: &query.Source{
+			FromTsMs: &times.fromMs, ToTsMs: &times.toMs, AllowedLatenessMs: new(int64(60_000)),
+		}},
 		reader: r, within: &times, proceed: func() error { return nil },
 	}
 	var p scanPage

@@ -31,18 +31,18 @@ func (e searchEvaluation) answer(t *Task, w *Worker) (_ []byte, err error) {
 	}
 	s := &search{
 		scan: t.scan(0, w), request: e.request, backward: e.request.Order != "oldest",
-		outputMax: t.env.outputBytesMax(),
+		outputMax: t.env.outputBytesMax(), fits: t.holdMemory,
 	}
 	if s.matcher, err = e.request.Compile(f); err != nil {
 		return nil, err
 	}
 	s.expired = t.limits().Expired
 	s.matcher.StopWhen(s.expired)
-	if err := cmp.Or(t.reserve(s.Input, len(s.extents)*patternSearchBytes), s.checkOffsets()); err != nil {
+	if err := cmp.Or(t.reservePattern(s.Input, len(s.extents)*patternSearchBytes), s.checkOffsets()); err != nil {
 		return nil, err
 	}
 	// Half of what is left is for hits, whose lists may have twice the room that they need.
-	s.hitsMax = max(1, uint64(t.limits().StateBytes/2/max(1, s.unread())/(2*hitBytes)))
+	s.hitsMax = max(1, uint64((t.env.patternBytesMax()-t.patternBytes)/2/max(1, s.unread())/(2*hitBytes)))
 	if err := s.seekEnds(); err != nil {
 		return nil, err
 	}
@@ -69,6 +69,8 @@ type search struct {
 	outputMax int
 	hitsMax   uint64 // of each partition of a pattern
 	expired   func() bool
+	fits      func(bytes int) bool
+	hitBytes  int            // of all cursors' lists
 	cursors   []searchCursor // by extent
 	message   query.Message
 
@@ -87,6 +89,7 @@ type searchCursor struct {
 	chunkMax   uint64
 	reachedMs  int64 // time of the message that the search has come to
 	hits       []hit // in the order of the search
+	hitBytes   int   // of that list, when it was made
 }
 
 type hit struct {
@@ -161,6 +164,8 @@ func (s *search) run() (limit string, err error) {
 			return "limit", nil
 		case len(s.out) > s.outputMax:
 			return "output", nil
+		case s.count > 0 && !s.fits(cap(s.out)+s.hitBytes):
+			return "memory", nil
 		case s.matcher.Stopped() || s.expired():
 			return "time", nil
 		case len(c.hits) > 0:
@@ -219,6 +224,8 @@ func (s *search) searchChunk(c *searchCursor) error {
 		}
 	}
 	c.hits, c.chunk = seen.hits, min(2*c.chunk, c.chunkMax)
+	s.hitBytes += cap(c.hits)*hitBytes - c.hitBytes
+	c.hitBytes = cap(c.hits) * hitBytes
 	c.progress.next += size
 	s.scanned += seen.count
 	if seen.count == 0 {

@@ -8,7 +8,6 @@ import (
 
 	"ayder/broker/problem"
 	"ayder/internal/jsonscan"
-	"ayder/internal/rowtext"
 	"ayder/query"
 )
 
@@ -23,20 +22,34 @@ const (
 // SQLQuery is one run of a SELECT.
 type SQLQuery struct {
 	*Statement
-	Format string
-	Rows   []byte // unless Format is RowsAsJSON: the rows, which the answer then lacks
+	Format   string
+	MaxBytes int // if not 0, the client asks only for so many bytes of rows
+	// Send, if set, gets a result that exceeds the output limit, in chunks. It closes taken once it is done with the
+	// chunk, and the client can have another.
+	Send func(chunk []byte) (taken <-chan struct{})
+
+	Rows     []byte // unless Format is RowsAsJSON: the rows, which the answer then lacks
+	Streamed bool   // Send has got all rows. In JSON, the answer is what follows them
 }
 
 func (q *SQLQuery) answer(t *Task, w *Worker) ([]byte, error) {
-	rows, err := q.run(t, w)
+	stream := &rowStream{rowRenderer: rowRenderer{format: q.Format}, task: t, plan: q.Select, send: q.Send}
+	rows, err := q.run(t, w, q.limits(t, stream))
 	if err != nil {
 		return nil, err
 	}
 	w.pool.scanned.Add(uint64(rows.Scanned))
-	b := appendStrings(append(t.beginAnswer(), `"columns":`...), rows.Columns)
-	if q.Format == RowsAsJSON {
-		b = appendRows(append(b, `,"rows":`...), rows)
-	} else if q.Rows, err = q.render(rows, t.env.outputBytesMax()); err != nil {
+	if err := q.checkWhole(t, rows, stream.begun); err != nil {
+		return nil, err
+	}
+	var b []byte
+	if !stream.begun {
+		b, err = q.render(t, rows)
+	}
+	if stream.begun || (err == errCSVTooLarge && q.streams() && !rows.Truncated) {
+		b, err = q.finishStream(t, stream, rows)
+	}
+	if err != nil {
 		return nil, err
 	}
 	b = appendTruncated(t.appendDeleted(b), rows.Truncated, rows.TruncatedBy)
@@ -44,7 +57,49 @@ func (q *SQLQuery) answer(t *Task, w *Worker) ([]byte, error) {
 	return appendStrings(append(b, `,"warnings":`...), slices.Concat(q.warnings(t, rows), rows.Warnings)), nil
 }
 
-func (q *SQLQuery) run(t *Task, w *Worker) (*query.Rows, error) {
+func (q *SQLQuery) streams() bool { return q.Send != nil && q.MaxBytes == 0 }
+
+func (q *SQLQuery) limits(t *Task, stream *rowStream) query.Limits {
+	l := t.limits()
+	if q.streams() {
+		l.Stream, l.ColumnsFirst = stream.write, q.Format == RowsAsCSV || q.Format == RowsAsSpreadsheet
+	} else if q.MaxBytes > 0 {
+		l.OutputBytes = min(l.OutputBytes, q.MaxBytes)
+	}
+	return l
+}
+
+var errOvertaken = problem.Truncated.With("messages were deleted while the result was sent, so it lacks rows; run " +
+	"the query again")
+
+// checkWhole refuses an incomplete result, unless the client has asked for one and can be told that it is.
+func (q *SQLQuery) checkWhole(t *Task, rows *query.Rows, streamed bool) error {
+	canTell := !streamed || q.Format == RowsAsJSON // the others say it in a header
+	asked := t.Partial || (q.MaxBytes > 0 && rows.TruncatedBy == "output")
+	if rows.Truncated && !(asked && canTell) {
+		return t.truncated(rows.TruncatedBy, smallerSelect(q.Select, rows.TruncatedBy))
+	}
+	overtaken := slices.ContainsFunc(t.Inputs[:len(q.Select.From)], func(in Input) bool { return in.overtaken })
+	if !canTell && (overtaken || len(t.appendDeleted(nil)) > 0) {
+		return errOvertaken
+	}
+	return nil
+}
+
+// finishStream sends the last rows, and returns the beginning of the answer.
+func (q *SQLQuery) finishStream(t *Task, stream *rowStream, rows *query.Rows) ([]byte, error) {
+	q.Streamed = true
+	if err := stream.write(rows); err != nil {
+		return nil, err
+	}
+	b := t.beginAnswer()
+	if q.Format == RowsAsJSON {
+		b = []byte("],")
+	}
+	return appendStrings(append(b, `"columns":`...), rows.Columns), stream.flush()
+}
+
+func (q *SQLQuery) run(t *Task, w *Worker, limits query.Limits) (*query.Rows, error) {
 	program, err := q.program(t.schemaByID)
 	if err != nil {
 		return nil, err
@@ -63,7 +118,7 @@ func (q *SQLQuery) run(t *Task, w *Worker) (*query.Rows, error) {
 	} else {
 		sources = append(sources, scans[0].byTime(program.Clock(0)), scans[1].byTime(program.Clock(1)))
 	}
-	rows, err := program.Run(t.limits(), tables, sources...)
+	rows, err := program.Run(limits, tables, sources...)
 	for _, s := range scans {
 		if s.err != nil {
 			return nil, s.err
@@ -115,36 +170,32 @@ func NoTopicWarning(pattern string) string {
 	return warning
 }
 
-// render refuses CSV that is far larger than its rows, as it is where each of them has a few of very many columns.
-func (q *SQLQuery) render(rows *query.Rows, rowBytesMax int) (b []byte, _ error) {
-	if q.Format == RowsAsNDJSON {
+// errCSVTooLarge is for CSV that is far larger than its rows, as it is where each has a few of very many columns.
+var errCSVTooLarge = problem.OutputTooLarge.With("as CSV, the rows exceed the response size limit; name fewer columns")
+
+// render returns the beginning of an answer that is not streamed. Unless that is JSON, the rows go to Rows.
+func (q *SQLQuery) render(t *Task, rows *query.Rows) ([]byte, error) {
+	r := rowRenderer{format: q.Format}
+	b := appendStrings(append(t.beginAnswer(), `"columns":`...), rows.Columns)
+	if q.Format == RowsAsJSON {
+		b = append(slices.Grow(b, rows.Bytes()+answerEndBytes), `,"rows":[`...)
 		for row := range rows.All() {
-			b = append(append(b, row...), '\n')
+			b = r.appendRow(b, row)
 		}
-		return b, nil
+		return append(b, ']'), nil
 	}
-	csv := rowtext.NewCSV(rows.Columns, q.Format == RowsAsSpreadsheet)
-	b = csv.AppendHeader(b)
+	text := r.appendHead(make([]byte, 0, rows.Bytes()), rows.Columns)
 	for row := range rows.All() {
-		if b = csv.AppendRow(b, row); len(b) > 2*rowBytesMax {
-			return nil, problem.OutputTooLarge.With("as CSV with %d columns, the rows exceed the response size limit; "+
-				"name fewer columns, or add a LIMIT", len(rows.Columns))
+		if text = r.appendRow(text, row); len(text) > 2*max(t.env.outputBytesMax(), rows.Bytes()) {
+			return nil, errCSVTooLarge
 		}
 	}
+	q.Rows = text
 	return b, nil
 }
 
-func appendRows(b []byte, rows *query.Rows) []byte {
-	b = append(b, '[')
-	empty := len(b)
-	for row := range rows.All() {
-		if len(b) > empty {
-			b = append(b, ',')
-		}
-		b = append(b, row...)
-	}
-	return append(b, ']')
-}
+// answerEndBytes is what follows the rows of an answer, mostly.
+const answerEndBytes = 512
 
 func appendStrings(b []byte, list []string) []byte {
 	b = append(b, '[')

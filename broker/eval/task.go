@@ -23,11 +23,12 @@ type Evaluation interface {
 	answer(t *Task, w *Worker) ([]byte, error)
 }
 
-// Task is one run of an evaluation. On timeout it returns what it has so far.
+// Task is one run of an evaluation.
 type Task struct {
 	Evaluation
 	Began    int64 // netpoll.Now when the request came
 	Timeout  time.Duration
+	Partial  bool                        // the client accepts a result that a limit has cut
 	Progress func(scanned, total uint64) // called on the worker once a second
 
 	Inputs   []Input // by source; the broker sets this,
@@ -41,7 +42,12 @@ type Task struct {
 	resumed  int64  // when the last pause ended
 	produced uint64 // producers are at work if they have brought more messages than this
 	reportAt int64
-	reserved int // bytes for the partitions of patterns
+	waited   time.Duration // for the client of a stream
+
+	memory       queryClaim
+	reserved     int // bytes that it keeps until it ends, such as tables
+	patternBytes int // of those, for the partitions of patterns
+	heldBytes    int // besides those
 
 	verdicts map[uint32]error // of CheckSchema, by id
 	refusal  error            // the first of them
@@ -59,6 +65,8 @@ func (t *Task) Run(ctx context.Context, env *Env, w *Worker) (answer []byte, err
 	t.env = env
 	t.ctx = ctx
 	t.worker = w
+	t.memory = queryClaim{budget: env.QueryMemory}
+	defer t.memory.release()
 	t.verdicts = map[uint32]error{}
 	t.resumed = netpoll.Now()
 	t.produced = env.Produced()
@@ -70,7 +78,7 @@ func (t *Task) Run(ctx context.Context, env *Env, w *Worker) (answer []byte, err
 				return nil, err
 			}
 		}
-		if err := t.reserve(in, len(in.extents)*patternExtentBytes); err != nil {
+		if err := t.reservePattern(in, len(in.extents)*patternExtentBytes); err != nil {
 			return nil, err
 		}
 		if err := in.SeekTimes(env.Engine, t.reader(0, w), t.proceed); err != nil {
@@ -84,18 +92,23 @@ func (t *Task) Run(ctx context.Context, env *Env, w *Worker) (answer []byte, err
 		answer = append(answer, `,"role":"follower"`...)
 	}
 	return fmt.Appendf(answer, `,"limits":{"timeout_ms":%d,"memory_bytes":%d,"output_bytes":%d}}`,
-		t.Timeout.Milliseconds(), env.stateBytesMax(), env.outputBytesMax()), nil
+		t.Timeout.Milliseconds(), env.QueryMemory.most(), env.outputBytesMax()), nil
 }
 
 func (t *Task) beginAnswer() []byte { return []byte(`{"ok":true,`) }
 
-// stateBytesMax and outputBytesMax shrink more slowly than the budget, because fewer queries run at a time as well.
-func (e *Env) stateBytesMax() int {
-	return min(queryStateBytesMax, e.Memory.Share(2*queryStateBytesMax))
-}
-func (e *Env) outputBytesMax() int { return min(queryOutputMax, e.Memory.Share(4*queryOutputMax)) }
+// These limits shrink more slowly than the budget, because fewer queries run at a time as well.
+func (e *Env) patternBytesMax() int { return min(patternBytesMax, e.Memory.Share(2*patternBytesMax)) }
+func (e *Env) outputBytesMax() int  { return min(queryOutputMax, e.Memory.Share(4*queryOutputMax)) }
 
-func (t *Task) hasTime() bool { return t.ctx.Err() == nil && netpoll.Now()-t.Began < int64(t.Timeout) }
+func (e *Env) rowBytesMax() int {
+	return min(queryRowBytesMax, max(e.Memory.Share(8*queryRowBytesMax), e.StepBytesMax/2)+queryRowSlackBytes)
+}
+
+// spent is the time that counts against the timeout.
+func (t *Task) spent() time.Duration { return time.Duration(netpoll.Now()-t.Began) - t.waited }
+
+func (t *Task) hasTime() bool { return t.ctx.Err() == nil && t.spent() < t.Timeout }
 
 // reader waits out a failure of the tier store only if another worker has its place, or local queries would too.
 func (t *Task) reader(i int, w *Worker) Reader {
@@ -108,8 +121,8 @@ func (t *Task) limits() query.Limits {
 		return !t.hasTime()
 	}
 	return query.Limits{
-		StateBytes: t.env.stateBytesMax() - t.reserved, OutputBytes: t.env.outputBytesMax(), Expired: expired,
-		TopicName: t.topicName,
+		Reserve: t.holdMemory, OutputBytes: t.env.outputBytesMax(), RowBytes: t.env.rowBytesMax(), Expired: expired,
+		Whole: !t.Partial, TopicName: t.topicName,
 	}
 }
 
@@ -125,7 +138,7 @@ func (t *Task) topicName(id uint32) string {
 // proceed is asked while the task seeks. It has no result to return then, so it gets some more time.
 func (t *Task) proceed() error {
 	t.pause()
-	if t.ctx.Err() != nil || netpoll.Now()-t.Began >= int64(t.Timeout+seekOvertime) {
+	if t.ctx.Err() != nil || t.spent() >= t.Timeout+seekOvertime {
 		return problem.BadQuery.With("finding the messages of the time range exceeds the time limit; raise timeout_ms")
 	}
 	return nil
@@ -181,6 +194,7 @@ func (t *Task) pause() {
 		t.reportAt = at + int64(queryProgressEvery)
 		t.report()
 	}
+	t.memory.checkBudget()
 	before := t.env.Produced()
 	worked := at - max(t.resumed, t.worker.began) // a wait for the tier store begins a new turn
 	t.env.pauseForProducers(queryPauseFactor*worked, t.produced)

@@ -25,6 +25,7 @@ var (
 	PipelineLimit  = define("pipeline_limit", "No more pipelines can be created")
 	LimitReached   = define("limit_reached", "A limit has been reached; delete something before retrying")
 	BadQuery       = define("bad_query", "Invalid query or join")
+	Truncated      = define("truncated_result", "A limit has cut the result")
 	OutputTooLarge = define("output_too_large", "A single row exceeds the response size limit")
 	NeedsSealed    = define("needs_sealed", "A rocket topic keeps its messages in memory only and cannot give that "+
 		"guarantee")

@@ -21,6 +21,7 @@ type Error struct {
 	Position *string  // where the writer is
 	Resets   []Reset  // where the reader must go on
 	Place    *Place   // in a SQL statement
+	Limit    string   // that has cut a query's result
 	Acked    int      // voters that have a write which is committed but not everywhere
 }
 
@@ -50,6 +51,13 @@ func (e *Error) With(format string, args ...any) *Error {
 func (e *Error) WithOffsets(earliest, next uint64) *Error {
 	c := *e
 	c.Offsets = &Offsets{earliest, next}
+	return &c
+}
+
+// WithLimit returns e with the name of the limit that has cut a result.
+func (e *Error) WithLimit(name string) *Error {
+	c := *e
+	c.Limit = name
 	return &c
 }
 
