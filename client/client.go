@@ -252,7 +252,11 @@ func (c *Client) DoJSON(ctx context.Context, q Request, result any) error {
 	if err != nil || result == nil {
 		return err
 	}
-	if err := json.Unmarshal(r.Body, result); err != nil {
+	return decodeResponse(&q, r.Body, result)
+}
+
+func decodeResponse(q *Request, body []byte, result any) error {
+	if err := json.Unmarshal(body, result); err != nil {
 		if q.writes() {
 			err = fmt.Errorf("%w; %w", err, ErrUncertain)
 		}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"math/big"
 	"net/http"
 	"net/url"
@@ -24,7 +25,7 @@ var beginsWithSelect = regexp.MustCompile(`(?i)^(\s|--[^\r\n]*[\r\n]|/\*[^*]*[^*
 
 // SQLOptions are the settings of [Client.SQLWith].
 type SQLOptions struct {
-	// TimeLimit is how long the server may run a query before it truncates the result. The client waits that much
+	// TimeLimit is how long the server may run a query before it fails as truncated. The client waits that much
 	// longer than [Options.Timeout]. The default is 30 seconds, and the most is 10 minutes.
 	TimeLimit time.Duration
 	// AllowTruncated returns a truncated result without an error. Check its TruncatedBy.
@@ -39,7 +40,7 @@ type SQLResult struct {
 	Rows        []map[string]any
 	Stats       SQLStats
 	Warnings    []string // likely mistakes; [Options.OnWarning] has been told of each
-	TruncatedBy string   // the server's limit that has ended the query early, such as "time" or "rows"; or empty
+	TruncatedBy string   // the server's limit that has ended the query early, such as "time" or "memory"; or empty
 	Pipeline    string
 
 	rows json.RawMessage
@@ -69,11 +70,17 @@ func (r SQLResult) Decode(rows any) error {
 
 // TruncatedError means that a limit of the server has ended a query early.
 type TruncatedError struct {
-	Result SQLResult // Rows may be missing, and aggregates may cover only some of the messages.
+	Result SQLResult // It has TruncatedBy. For the rows, set [SQLOptions.AllowTruncated].
+
+	refusal *Error
 }
 
-// Error names the limit.
+// Error names the limit, and what helps.
 func (e *TruncatedError) Error() string {
+	if e.refusal != nil {
+		why, _, _ := strings.Cut(e.refusal.Message, ". For an incomplete result")
+		return why + ". For an incomplete result, set AllowTruncated"
+	}
 	return fmt.Sprintf("the result is truncated by the server's %s limit: narrow the query, or set AllowTruncated",
 		e.Result.TruncatedBy)
 }
@@ -101,6 +108,9 @@ func (c *Client) SQLWith(ctx context.Context, o SQLOptions, statement string, pa
 		Query:    url.Values{"consistency": {"leader"}, "timeout_ms": {strconv.FormatInt(limit.Milliseconds(), 10)}},
 		ReadOnly: beginsWithSelect.MatchString(statement),
 	}
+	if o.AllowTruncated {
+		q.Query.Set("partial", "true")
+	}
 	var got struct {
 		Columns     []string
 		Rows        json.RawMessage
@@ -110,8 +120,19 @@ func (c *Client) SQLWith(ctx context.Context, o SQLOptions, statement string, pa
 		Deleted     []string `json:"deleted_topics"`
 		Name        string
 	}
-	if err := c.DoJSON(ctx, q, &got); err != nil {
+	var text []byte
+	err = c.Stream(ctx, q, func(resp *http.Response) (err error) {
+		text, err = ReadResult(resp.Body)
+		return err
+	})
+	if e, ok := errors.AsType[*Error](err); ok && e.Code == "truncated_result" {
+		_ = json.Unmarshal(e.Body, &got) // it has been decoded before
+		return SQLResult{}, &TruncatedError{SQLResult{TruncatedBy: got.TruncatedBy}, e}
+	} else if err != nil {
 		return SQLResult{}, explainOldServer(err, "not_found")
+	}
+	if err := decodeResponse(&q, text, &got); err != nil {
+		return SQLResult{}, err
 	}
 	if len(got.Deleted) > 0 {
 		got.Warnings = append(got.Warnings, "topics were deleted during the query: "+strings.Join(got.Deleted, ", "))
@@ -126,10 +147,25 @@ func (c *Client) SQLWith(ctx context.Context, o SQLOptions, statement string, pa
 	for _, w := range r.Warnings {
 		c.warn("SQL: %s", w)
 	}
-	if r.TruncatedBy != "" && !o.AllowTruncated {
-		return SQLResult{}, &TruncatedError{r}
+	if r.TruncatedBy != "" && !o.AllowTruncated { // A server of 0.8.0 does not refuse it.
+		return SQLResult{}, &TruncatedError{Result: r}
 	}
 	return r, nil
+}
+
+// ReadResult reads the body of a response to SQL, for [Client.Stream]. A large result is streamed, so it may break off
+// after its status was sent. The error is then the [*Error] that the server has given as the reason, if it could.
+func ReadResult(body io.Reader) ([]byte, error) {
+	text, err := io.ReadAll(body)
+	if err == nil {
+		return text, nil
+	}
+	text = bytes.TrimSpace(text)
+	e := &Error{Status: http.StatusUnprocessableEntity, Body: bytes.Clone(text[bytes.LastIndexByte(text, '\n')+1:])}
+	if bytes.HasPrefix(e.Body, []byte(`{"ok":false,`)) && json.Unmarshal(e.Body, e) == nil {
+		return nil, e
+	}
+	return nil, err
 }
 
 func sqlBody(statement string, params []any) ([]byte, error) {

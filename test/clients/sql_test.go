@@ -22,6 +22,9 @@ import (
 	"ayder/test/testkit/reverseproxy"
 )
 
+const cutShort = `{"ok":false,"error":"truncated_result","truncated_by":"time",` +
+	`"message":"beyond its time limit. For an incomplete result, add partial=true"}`
+
 // sqlServer returns the URL of a server with the topic "sales". A word in a statement chooses a fault.
 func sqlServer(t *testing.T) string {
 	s := servertest.Start(t, servertest.Options{})
@@ -41,6 +44,13 @@ func sqlServer(t *testing.T) string {
 			r.URL.Path = "/broker/none"
 		case has("slow"):
 			time.Sleep(time.Second)
+		case has("breaks_off"):
+			fmt.Fprint(w, "{\"ok\":true,\"rows\":[\n{\"ms\":1}\n"+cutShort+"\n")
+			_ = http.NewResponseController(w).Flush()
+			panic(http.ErrAbortHandler)
+		case has("cut_short") && !has("by_old") && !r.URL.Query().Has("partial"):
+			http.Error(w, cutShort, http.StatusUnprocessableEntity)
+			return
 		case has("cut_short"):
 			fmt.Fprintf(w, `{"ok":true,"columns":["ms"],"rows":[{"ms":%s}],"truncated":true,"truncated_by":"time",`+
 				`"deleted_topics":["a"],"stats":{},"warnings":[]}`, r.URL.Query().Get("timeout_ms"))
@@ -127,9 +137,12 @@ func TestSQLMistakesInGo(t *testing.T) {
 	if _, err = c.SQL(t.Context(), "SELECT old_server FROM sales"); !errors.Is(err, client.ErrOldServer) {
 		t.Errorf("an old server: %v", err)
 	}
-	_, err = c.SQL(t.Context(), "SELECT cut_short FROM sales")
-	if e, ok := errors.AsType[*client.TruncatedError](err); !ok || len(e.Result.Rows) != 1 {
-		t.Errorf("a truncated result: %v", err)
+	for _, word := range []string{"cut_short", "breaks_off", "cut_short AS by_old"} {
+		_, err = c.SQL(t.Context(), "SELECT "+word+" FROM sales")
+		if e, ok := errors.AsType[*client.TruncatedError](err); !ok || e.Result.TruncatedBy != "time" ||
+			!strings.HasSuffix(e.Error(), "set AllowTruncated") {
+			t.Errorf("%s: %v", word, err)
+		}
 	}
 	allowed := client.SQLOptions{TimeLimit: time.Minute, AllowTruncated: true}
 	r, err = c.SQLWith(t.Context(), allowed, "SELECT cut_short FROM sales")

@@ -72,8 +72,7 @@ func TestSQLLargeResult(t *testing.T) {
 		post(t, s, "/broker/topics/big/produce-ndjson?partition=0", strings.Repeat("{}\n", 10_000))
 	}
 	p.open(s.Addr, "dev", "#/sql/big")
-	p.sql("SELECT _offset FROM big")
-	p.sees("This result is incomplete: the query stopped at its row limit.")
+	p.sql("SELECT _offset FROM big LIMIT 100000")
 	p.sees("Rows 1–100 of 100,000")
 	p.press("Next")
 	p.sees("Rows 101–200 of 100,000")
@@ -81,9 +80,21 @@ func TestSQLLargeResult(t *testing.T) {
 	p.sees("Rows 99,901–100,000 of 100,000")
 	p.until(`document.querySelectorAll("tbody tr").length === 100 &&
 		document.querySelector("tbody tr:last-child td").textContent === "99999"`)
-	if lines := strings.Count(p.downloadCSV("result-truncated.csv"), "\n"); lines != 100_001 {
+	p.sql("SELECT _offset, lpad('', 200, 'x') AS x FROM big")
+	p.sees("Only the first rows are shown. The download has all.")
+	if lines := strings.Count(p.downloadCSV("result.csv"), "\n"); lines != 110_001 {
 		t.Errorf("the file has %d lines", lines)
 	}
+
+	var members []string
+	for i := range 100_001 {
+		members = append(members, fmt.Sprintf(`"%d":1`, i))
+	}
+	post(t, s, "/broker/topics/wide/produce-ndjson?partition=0", `{"a":1}`+"\n{"+strings.Join(members, ",")+"}\n")
+	p.sql("SELECT * FROM wide")
+	p.sees("finds more than 100000 columns")
+	p.press("Show the incomplete result")
+	p.sees("This result is incomplete: the query stopped at its limit of columns.")
 
 	// The next request gets no response, and ends only if the page gives it up.
 	p.run(`const real = fetch;

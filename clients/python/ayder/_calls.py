@@ -489,8 +489,8 @@ class Calls:
         mistake in the statement raises SQLError, and the result's warnings are logged. Only a SELECT is repeated after
         a lost response; the others then raise UncertainError.
         """
-        result = await run_sql(self._transport, statement, params, time_limit, time_of(deadline))
-        if result.truncated_by and not allow_truncated:
+        result = await run_sql(self._transport, statement, params, time_limit, allow_truncated, time_of(deadline))
+        if result.truncated_by and not allow_truncated:  # A server of 0.8.0 does not refuse it.
             raise TruncatedError(result)
         return result
 

@@ -45,7 +45,7 @@ class SQLResult:
     rows: list[dict[str, Any]] = field(default_factory=list)
     stats: SQLStats = field(default_factory=SQLStats)
     warnings: list[str] = field(default_factory=list)
-    truncated_by: str | None = None  # The server's limit that has ended the query early, such as "time" or "rows".
+    truncated_by: str | None = None  # The server's limit that has ended the query early, such as "time" or "memory".
     pipeline: str | None = None
 
     def __iter__(self) -> Iterator[dict[str, Any]]:
@@ -62,31 +62,35 @@ class SQLError(ServerError):
 
 
 class TruncatedError(AyderError):
-    """A limit of the server has ended a query early. `result` may lack rows, and its aggregates may lack messages."""
+    """A limit of the server has ended a query early. `result.truncated_by` names it."""
 
-    def __init__(self, result: SQLResult) -> None:
-        super().__init__(result)
+    def __init__(self, result: SQLResult, message: str = "") -> None:
+        super().__init__(result, message)
         self.result = result
+        self._why = message.partition(". For an incomplete result")[0]
 
     def __str__(self) -> str:
-        limit = self.result.truncated_by
-        return f"the result is truncated by the server's {limit} limit: narrow the query, or pass allow_truncated=True"
+        why = self._why or f"the result is truncated by the server's {self.result.truncated_by} limit; narrow the query"
+        return f"{why}. For an incomplete result, pass allow_truncated=True"
 
 
 async def run_sql(
-    transport: Transport, statement: str, params: Sequence[Param], time_limit: float, until: float
+    transport: Transport, statement: str, params: Sequence[Param], time_limit: float, partial: bool, until: float
 ) -> SQLResult:
     if not time_limit > 0:
         raise ValueError("time_limit must be a positive number of seconds")
     body, reads = _body(statement, params), bool(BEGINS_WITH_SELECT.match(statement))
-    query = {"consistency": "leader", "timeout_ms": to_ms(time_limit)}
+    query = {"consistency": "leader", "timeout_ms": to_ms(time_limit), "partial": "true" if partial else None}
     call = Call("POST", "/broker/sql", query, body, wait=time_limit, idempotent=reads, write=not reads)
-    call.deadline, call.parse_float = until, Decimal
+    call.deadline, call.parse_float, call.may_break_off = until, Decimal, True
     try:
         got = await transport.do(call)
     except ServerError as error:
         if error.code == "not_found":
             raise old_server(error) from error
+        if error.code == "truncated_result":
+            result = SQLResult(truncated_by=error.details.get("truncated_by"))
+            raise TruncatedError(result, error.details["message"]) from None
         if "line" in error.details and "column" in error.details:
             raise SQLError(error.status, error.details) from None
         raise

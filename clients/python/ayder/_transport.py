@@ -71,6 +71,7 @@ class Call:
     logs_aside: bool = False  # A log handler may be waiting for it, so it must not wait for one.
     trial: Trial | None = None  # It chooses the format of each attempt. An Upload also makes its headers and body.
     parse_float: Callable[[str], object] | None = None  # As in json.loads.
+    may_break_off: bool = False  # Its response may be a stream that fails, with the reason as its last line.
     # Only a producer's batches have the rest.
     single_attempt: bool = False  # Its caller decides when it goes again.
     on_retry: Callable[[AyderError], None] | None = None  # This is told why. With it, an outage has no time limit.
@@ -217,7 +218,7 @@ class Request:
             try:
                 try:
                     conn = await attempts.send()
-                    body = await conn.read_all()
+                    body = await (_read_result(conn) if self.call.may_break_off else conn.read_all())
                 finally:
                     attempts.disconnect()
             except (OSError, ServerError) as error:
@@ -225,6 +226,19 @@ class Request:
             else:
                 attempts.progressed()
                 return body
+
+
+async def _read_result(conn: Connection) -> bytes:
+    body = bytearray()
+    try:
+        while piece := await conn.read():
+            body += piece
+    except OSError:
+        last = body[body.rfind(b"\n", 0, -1) + 1 :]
+        if last.startswith(b'{"ok":false,') and last.endswith(b"\n"):
+            raise refusal(422, bytes(last)) from None
+        raise
+    return bytes(body)
 
 
 class Attempts:

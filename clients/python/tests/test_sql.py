@@ -63,10 +63,11 @@ class SQLTest(unittest.TestCase):
 
     def test_truncated_result_is_an_error_unless_allowed(self) -> None:
         with self.assertLogs("ayder", "WARNING"):  # It also says that a topic was deleted.
-            with self.assertRaisesRegex(ayder.TruncatedError, "time limit") as raised:
-                self.client.sql("SELECT cut_short FROM sales")
+            for word in "cut_short", "breaks_off", "cut_short AS by_old":
+                with self.assertRaisesRegex(ayder.TruncatedError, "time limit.*allow_truncated=True$") as raised:
+                    self.client.sql(f"SELECT {word} FROM sales")
+                self.assertEqual(pickle.loads(pickle.dumps(raised.exception)).result.truncated_by, "time")
             result = self.client.sql("SELECT cut_short FROM sales", time_limit=60, allow_truncated=True)
-        self.assertEqual(raised.exception.result.rows, [{"ms": 30000}])
         self.assertEqual((result.rows, result.truncated_by), ([{"ms": 60000}], "time"))
 
     def test_time_limit_outlasts_the_timeout(self) -> None:

@@ -13,7 +13,7 @@ export type SQLParam = string | number | bigint | boolean | Date | null;
 
 export interface SQLOptions extends CallOptions {
   /**
-   * The server truncates the result of a query that takes longer. The client waits this much longer than its
+   * A query that takes longer is truncated. The client waits this much longer than its
    * `timeoutMs`. The default is 30 seconds, and the most is 10 minutes.
    */
   timeLimitMs?: number;
@@ -48,7 +48,7 @@ export interface SQLResult<Row = Record<string, unknown>> {
   stats: SQLStats;
   /** Likely mistakes. `onWarning` has been told of each. */
   warnings: string[];
-  /** The server's limit that has ended the query early, such as "time" or "rows". */
+  /** The server's limit that has ended the query early, such as "time" or "memory". */
   truncatedBy?: string;
   pipeline?: string;
 }
@@ -60,15 +60,14 @@ export class SQLError extends ServerError {
   readonly column = Number(this.details.column);
 }
 
-/** A limit of the server has ended a query early. `result` may lack rows, and its aggregates may lack messages. */
+/** A limit of the server has ended a query early. `result.truncatedBy` names it. */
 export class TruncatedError extends AyderError {
   override name = "TruncatedError";
   declare readonly result: SQLResult<unknown>;
 
-  constructor(result: SQLResult<unknown>) {
-    super(
-      `the result is truncated by the server's ${result.truncatedBy} limit: narrow the query, or set allowTruncated`,
-    );
+  constructor(result: SQLResult<unknown>, message?: string) {
+    const why = message ?? `the result is truncated by the server's ${result.truncatedBy} limit; narrow the query`;
+    super(`${why.split(". For an incomplete result")[0]}. For an incomplete result, set allowTruncated`);
     Object.defineProperty(this, "result", { value: result }); // It is not enumerable, or logs would get the rows.
   }
 }
@@ -90,12 +89,13 @@ export async function runSQL<Row>(
   if (!Array.isArray(params)) throw wrongType("the parameters", "an array", params);
   for (const [i, param] of params.entries()) checkParam(param, `the parameter $${i + 1}`);
   const waitMs = positive("timeLimitMs", Math.ceil(options.timeLimitMs ?? timeLimitMsDefault));
-  const path = pathOf(["broker", "sql"], { consistency: "leader", timeout_ms: waitMs });
+  const partial = options.allowTruncated ? "true" : undefined;
+  const path = pathOf(["broker", "sql"], { consistency: "leader", timeout_ms: waitMs, partial });
   const write = !beginsWithSelect.test(sql);
   const call = { method: "POST", path, body: toBody({ sql, params }), waitMs, write, once: write, parse: parseExactly };
-  const result = await transport.do({ ...call, ...limitsOf(options) }, toResult<Row>).catch(explain);
+  const result = await transport.do({ ...call, mayBreakOff: true, ...limitsOf(options) }, toResult<Row>).catch(explain);
   for (const warning of result.warnings) transport.warn(`SQL: ${warning}`);
-  if (result.truncatedBy && !options.allowTruncated) throw new TruncatedError(result);
+  if (result.truncatedBy && !options.allowTruncated) throw new TruncatedError(result); // The server is of 0.8.0.
   return result;
 }
 
@@ -119,6 +119,9 @@ function toResult<Row>(wire: WireResult<Row>): SQLResult<Row> {
 function explain(error: unknown): never {
   if (!(error instanceof ServerError)) throw error;
   const { status, details } = error;
+  if (error.code === "truncated_result") {
+    throw new TruncatedError(toResult({ truncated_by: details.truncated_by as string }), String(details.message));
+  }
   throw details.line && details.column ? new SQLError(status, details) : explainOldServer(error, "not_found");
 }
 

@@ -132,6 +132,8 @@ export interface Call extends Limits {
   prepare?: () => Pick<Call, "path" | "headers" | "body">;
   /** Reads a successful response, in place of parseBytes. */
   parse?: (body: Uint8Array) => unknown;
+  /** Its response may be a stream that fails, with the reason as its last line. */
+  mayBreakOff?: boolean;
   /** Is told of the head of a successful response. */
   onReply?: (reply: Reply) => void;
   /** Is told how much of a successful response has come in what time, whether that was all, and its Content-Type. */
@@ -171,6 +173,13 @@ function unsent({ code = "", message = "", syscall, errors }: Cause): boolean {
 function mayHaveArrived(error: unknown): boolean {
   if (error instanceof ServerError) return mayHaveEffect(error);
   return !(error instanceof NoTokenError) && !unsent((error as { cause?: Cause }).cause ?? {});
+}
+
+/** Returns the error with which a response has broken off, if the server could send one. */
+function lastLineRefusal(pieces: Uint8Array[]): ServerError | undefined {
+  const lines = new TextDecoder().decode(join(pieces.slice(-2))).split("\n");
+  const last = lines.at(-2);
+  return last?.startsWith('{"ok":false,') && lines.at(-1) === "" ? refusal(422, last) : undefined;
 }
 
 function warn(options: ClientOptions, message: string, cause?: unknown): void {
@@ -479,7 +488,7 @@ export class Transport {
       try {
         for await (const piece of this.#attempt(server, send, attempts)) pieces.push(piece);
       } catch (error) {
-        await attempts.failed(server, error);
+        await attempts.failed(server, (call.mayBreakOff && lastLineRefusal(pieces)) || error);
         continue;
       }
       attempts.progressed();

@@ -48,9 +48,12 @@ test("errors say where and why", async () => {
 });
 
 test("a truncated result is an error unless it is allowed", async () => {
-  const error = await client.sql("SELECT cut_short FROM sales").catch((e) => e);
-  assert.ok(error instanceof TruncatedError);
-  assert.deepEqual(error.result.rows, [{ ms: 30_000 }]);
+  for (const word of ["cut_short", "breaks_off", "cut_short AS by_old"]) {
+    const error = await client.sql(`SELECT ${word} FROM sales`).catch((e) => e);
+    assert.ok(error instanceof TruncatedError);
+    assert.equal(error.result.truncatedBy, "time");
+    assert.match(error.message, /time limit.*set allowTruncated$/);
+  }
   const result = await client.sql("SELECT cut_short FROM sales", [], { timeLimitMs: 60_000, allowTruncated: true });
   assert.deepEqual([result.rows, result.truncatedBy, result.warnings.length], [[{ ms: 60_000 }], "time", 1]);
 });

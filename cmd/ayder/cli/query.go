@@ -64,18 +64,25 @@ func timeoutFlag(f *pflag.FlagSet) *time.Duration {
 	return f.Duration("timeout", 0, "server-side time limit, up to 10m (default 30s)")
 }
 
+func partialFlag(f *pflag.FlagSet) *bool {
+	return f.Bool("partial", false, "accept a result that a limit has cut, whose totals may be too low")
+}
+
 // queryOf sends the request unchanged, so what works with curl works here. A query changes nothing, so it is retried
 // when the server is too busy for it.
 func queryOf(path string) func(*pflag.FlagSet) func(*session, []string) error {
 	return func(f *pflag.FlagSet) func(*session, []string) error {
-		timeout := timeoutFlag(f)
+		timeout, partial := timeoutFlag(f), new(bool)
+		if path == "/broker/query" { // a join has no totals
+			partial = partialFlag(f)
+		}
 		return func(s *session, args []string) error {
 			body, err := s.readJSON(args[0])
 			if err != nil {
 				return err
 			}
 			q := call{method: http.MethodPost, path: path, body: body, repeat: true, asks: true}
-			if body, err = s.evaluate(q, *timeout); err != nil {
+			if body, err = s.evaluate(q, *timeout, *partial, new(rowSpool)); err != nil {
 				return err
 			}
 			var answer struct {
@@ -86,6 +93,8 @@ func queryOf(path string) func(*pflag.FlagSet) func(*session, []string) error {
 			_ = json.Unmarshal(body, &answer) // rows may nest too deep for it, and are printed all the same
 			if answer.TruncatedBy == "time" {
 				s.notice("timed out before all messages were read; raise --timeout")
+			} else if answer.TruncatedBy != "" {
+				s.notice("stopped at a limit (%s) before all messages were read", printable(answer.TruncatedBy))
 			}
 			s.noteUnusable(answer.Stats)
 			s.noteDeleted(answer.Deleted)
@@ -96,16 +105,20 @@ func queryOf(path string) func(*pflag.FlagSet) func(*session, []string) error {
 
 // evaluate returns the result of a query, allowing the server the given time, or its default for 0. A terminal shows
 // progress.
-func (s *session) evaluate(q call, timeout time.Duration) (body []byte, _ error) {
+func (s *session) evaluate(q call, timeout time.Duration, partial bool, spool *rowSpool) (body []byte, _ error) {
+	q.query = url.Values{}
 	if timeout > 0 {
-		q.query = url.Values{"timeout_ms": {strconv.FormatInt(max(1, timeout.Milliseconds()), 10)}}
+		q.query.Set("timeout_ms", strconv.FormatInt(max(1, timeout.Milliseconds()), 10))
+	}
+	if partial {
+		q.query.Set("partial", "true")
 	}
 	q.wait = max(timeout, requestTimeout)
 	if s.Terminal && !s.quiet {
 		q.header = map[string]string{"Accept": "application/x-ndjson"}
 	}
 	err := s.client.exchange(s.ctx, q, func(resp *http.Response) (err error) {
-		body, err = io.ReadAll(s.showProgress(bufio.NewReader(resp.Body)))
+		body, err = spool.readResult(s.showProgress(bufio.NewReader(resp.Body)))
 		return err
 	})
 	switch {
@@ -115,7 +128,9 @@ func (s *session) evaluate(q call, timeout time.Duration) (body []byte, _ error)
 		return nil, errors.New("the server ended the query without a result")
 	}
 	var late responseError // which comes after lines of progress
-	_ = json.Unmarshal(body, &late)
+	if bytes.HasPrefix(body, []byte(`{"ok":false`)) {
+		_ = json.Unmarshal(body, &late)
+	}
 	if late.Code != "" {
 		return nil, fmt.Errorf("%s (%s)", late.Message, late.Code)
 	}
@@ -144,7 +159,7 @@ func (s *session) noteCounts(format string, counts map[string]int) {
 }
 
 // showProgress shows the lines of progress that come before an answer, and returns the rest.
-func (s *session) showProgress(r *bufio.Reader) io.Reader {
+func (s *session) showProgress(r *bufio.Reader) *bufio.Reader {
 	const prefix = `{"progress":`
 	for shown := false; ; shown = true {
 		skipHeartbeats(r)

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -96,7 +95,7 @@ const sqlPath = "/broker/sql"
 func runSQL(f *pflag.FlagSet) func(*session, []string) error {
 	params := paramFlag(f)
 	timeout := timeoutFlag(f)
-	partial := f.Bool("partial", false, "print a truncated result also as ndjson, csv or spreadsheet")
+	partial := partialFlag(f)
 	return func(s *session, args []string) error {
 		text, err := s.readStatement(append(args, "-")[0])
 		if err != nil {
@@ -110,11 +109,14 @@ func runSQL(f *pflag.FlagSet) func(*session, []string) error {
 		if err != nil {
 			return err
 		}
-		body, err := s.evaluate(q, *timeout)
+		var spool rowSpool
+		defer spool.close()
+		body, err := s.evaluate(q, *timeout, *partial, &spool)
 		if err != nil {
 			return st.pointAt(explainOldServer(err, "not_found"))
 		}
-		return s.showResult(body, *partial)
+		err = s.showResult(body, &spool, *partial)
+		return cmp.Or(err, spool.err)
 	}
 }
 
@@ -126,15 +128,19 @@ type sqlResult struct {
 	TruncatedBy string   `json:"truncated_by"`
 	Warnings    []string // also of skipped messages and unusable values
 	Deleted     []string `json:"deleted_topics"`
+
+	spool *rowSpool // has the rows instead, if they were streamed
 }
 
-func (s *session) showResult(body []byte, partial bool) error {
-	var r sqlResult
+func (s *session) showResult(body []byte, spool *rowSpool, partial bool) error {
+	r := sqlResult{spool: spool}
 	err := decode(body, &r)
 	switch {
 	case err != nil && s.json: // rows may nest too deep for it, and are printed all the same
 	case err != nil:
 		return err
+	case r.Truncated && !partial: // A server of 0.8.0 does not refuse it.
+		return fmt.Errorf("%s; it is printed only with --partial", r.truncation())
 	case r.Rows == nil && s.quiet && s.tables:
 		return nil
 	case r.Rows == nil: // it was about a pipeline
@@ -142,11 +148,9 @@ func (s *session) showResult(body []byte, partial bool) error {
 	}
 	switch format := cmp.Or(s.output, "table"); {
 	case s.json:
-		err = s.printData(append(bytes.TrimSpace(body), '\n'))
+		err = s.printWhole(body, spool)
 	case format == "table":
 		err = s.printRowTable(&r)
-	case r.Truncated && !partial:
-		return fmt.Errorf("%s; %s cannot show that, so it is printed only with --partial", r.truncation(), format)
 	default:
 		err = s.printRows(&r, format)
 	}
@@ -166,7 +170,7 @@ func (s *session) warnOfResult(r *sqlResult) {
 }
 
 func (r *sqlResult) truncation() string {
-	advice := "narrow the query, or add a LIMIT"
+	advice := "narrow the query"
 	if r.TruncatedBy == "time" {
 		advice = "raise --timeout, or narrow the query"
 	}

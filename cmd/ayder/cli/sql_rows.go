@@ -14,6 +14,9 @@ import (
 // columnWidthMax is how far a column is padded. A longer cell is printed whole, and pushes its neighbours aside.
 const columnWidthMax = 60
 
+// printedChunkBytes of rows are written at a time.
+const printedChunkBytes = 64 << 10
+
 // printRowTable prints a result for people. It goes over the rows twice, so that it keeps no cells.
 func (s *session) printRowTable(r *sqlResult) error {
 	splitter := rowtext.NewSplitter(r.Columns)
@@ -24,7 +27,7 @@ func (s *session) printRowTable(r *sqlResult) error {
 		texts[i] = printable(name)
 		widths[i] = min(textWidth(texts[i]), columnWidthMax)
 	}
-	for _, row := range r.Rows {
+	for row := range r.all() {
 		for i, cell := range splitter.Split(row) {
 			widths[i] = min(max(widths[i], textWidth(cellText(cell))), columnWidthMax)
 			hasText[i] = hasText[i] || (cell != nil && !rowtext.IsNumber(cell))
@@ -45,7 +48,7 @@ func (s *session) printRowTable(r *sqlResult) error {
 		}
 	}
 	printLine()
-	for _, row := range r.Rows {
+	for row := range r.all() {
 		for i, cell := range splitter.Split(row) {
 			texts[i] = cellText(cell)
 		}
@@ -55,7 +58,7 @@ func (s *session) printRowTable(r *sqlResult) error {
 		fmt.Fprintln(w, "... (truncated)")
 	}
 	err := w.Flush()
-	if len(r.Rows) == 0 {
+	if len(r.Rows) == 0 && r.spool.file == nil {
 		s.explain("(no rows)")
 	}
 	return err
@@ -88,15 +91,14 @@ func textWidth(text string) (n int) {
 
 // printRows prints a result as ndjson, csv or spreadsheet.
 func (s *session) printRows(r *sqlResult, format string) error {
-	const chunkBytes = 64 << 10
 	var b []byte
 	appendRow := func(b, row []byte) []byte { return append(append(b, row...), '\n') }
 	if format != "ndjson" {
 		csv := rowtext.NewCSV(r.Columns, format == "spreadsheet")
 		b, appendRow = csv.AppendHeader(b), csv.AppendRow
 	}
-	for _, row := range r.Rows {
-		if b = appendRow(b, row); len(b) >= chunkBytes {
+	for row := range r.all() {
+		if b = appendRow(b, row); len(b) >= printedChunkBytes {
 			if err := s.printData(b); err != nil {
 				return err
 			}

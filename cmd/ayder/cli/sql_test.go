@@ -45,8 +45,8 @@ func TestSQLValuesCannotDriveTheTerminal(t *testing.T) {
 func TestATruncatedResultNeverLooksWhole(t *testing.T) {
 	const result = `{"columns":["n"],"rows":[{"n":7}],"truncated":true,"truncated_by":"time"}`
 	for args, want := range map[string]string{
-		"-o table": "n\n7\n... (truncated)\n", "-o json": result + "\n", "-o csv --partial": "n\n7\n",
-		"-o csv": "", "-o ndjson": "", "-o spreadsheet": "",
+		"--partial": "n\n7\n... (truncated)\n", "-o json --partial": result + "\n", "-o csv --partial": "n\n7\n",
+		"-o table": "", "-o json": "", "-o csv": "", "-o ndjson": "", "-o spreadsheet": "",
 	} {
 		out, notices, code := sqlAgainst(t, 200, result, strings.Fields("-q "+args)...)
 		if out != want || (code == 0) != (want != "") || !strings.Contains(notices, "raise --timeout") {

@@ -175,7 +175,7 @@ export const clusterStatus = (options) => get('/metrics_ha', { ...options, heade
 // failure is what an answer says of itself, in words.
 function failure(response, data) {
   const { error = 'error', message = `The server answered ${response.status}.`, ...fields } = typeof data === 'object' ? data : {};
-  const said = message[0].toUpperCase() + message.slice(1);
+  const said = message[0].toUpperCase() + message.slice(1).replace(/ For an incomplete result.*/, ''); // there is a button for it
   const words = response.status === 403 ? `Permission denied: ${message}. Sign out and use another one.` : said;
   return new Failure(response.status, error, words, fields);
 }

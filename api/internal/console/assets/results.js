@@ -10,7 +10,7 @@ const cellMax = 200; // characters
 const notMeasures = ['key', 'group', 'window_start_ms', 'window_end_ms', 'overflowed'];
 export const limits = {
   rows: 'at its row limit', limit: 'at its message limit', time: 'at its time limit',
-  memory: 'because it has too many groups', output: 'at the response size limit',
+  columns: 'at its limit of columns', memory: 'at its memory limit', output: 'at the response size limit',
 };
 
 export class Results {

@@ -5,10 +5,12 @@ import { address, call } from './api.js';
 import { Notice, retry } from './poll.js';
 import { likelyTopic, useTopic } from './names.js';
 import { SQLResult } from './sqlresult.js';
+import { button } from './parts.js';
 import { save } from './message.js';
 import { count } from './format.js';
 
 const timeoutMs = 600000; // the most that the server allows: there is a button to stop
+const shownBytes = 8 << 20; // of rows; a download has them all
 // It matches only statements that change nothing. One that it misses, as behind a nested comment, counts as a change.
 const beginsWithSelect = /^(\s|--[^\r\n]*[\r\n]|\/\*[^*]*[^*/]\*\/)*select\b/i;
 let draft = null; // {topic, text} that the user wrote, kept while other views are shown
@@ -74,7 +76,8 @@ class Runner {
     signal.addEventListener('abort', () => this.running?.abort());
   }
 
-  run() {
+  // run accepts totals that lack messages only if the user has asked for them.
+  run(partial = false) {
     const sql = this.editor.value, safe = beginsWithSelect.test(sql);
     const onProgress = ({ scanned, total }) => {
       Object.assign(this.progress, { hidden: false, value: scanned / (total || 1) });
@@ -82,8 +85,8 @@ class Runner {
     };
     return this.work(sql, safe ? 'Stopped.' : 'Stopped waiting. The change may or may not have been made.', async (signal) => {
       this.result.clear();
-      const { data, ms } = await send(sql, {}, { safe, exact: true, silenceMs: safe ? 30000 : undefined, onProgress, signal });
-      if (data.rows) return text(this.spoken, this.result.show(data, ms, () => this.download(sql, data.truncated)));
+      const { data, ms } = await send(sql, { partial, max_bytes: shownBytes }, { safe, exact: true, silenceMs: safe ? 30000 : undefined, onProgress, signal });
+      if (data.rows) return text(this.spoken, this.result.show(data, ms, () => this.download(sql, partial && data.truncated)));
       if (data.id === undefined) return this.say(`Pipeline ${data.name} ${data.deleted ? 'is deleted' : 'does not exist'}.`);
       location.hash = address`#/pipelines/${data.name}`;
       return this.say(`Pipeline ${data.name} is ${data.revision ? 'changed' : 'created'}.`);
@@ -91,7 +94,7 @@ class Runner {
   }
 
   // download has the server write the CSV, in which no text can become a formula. It refuses a truncated result,
-  // unless the user has seen that it is one.
+  // unless the user has asked for one.
   download(sql, partial) {
     return this.work(sql, 'Stopped.', async (signal) => {
       const { data } = await send(sql, { format: 'spreadsheet', partial }, { safe: true, silenceMs: timeoutMs + 30000, signal });
@@ -113,6 +116,7 @@ class Runner {
     } catch (e) {
       if (!signal.aborted) this.notice.show(e);
       else text(this.spoken, stopped);
+      if (e.code === 'truncated_result') this.notice.node.append(' ', button('Show the incomplete result', () => this.run(true)));
       if (e.fields?.line && this.editor.value === sql) pointAt(this.editor, e.fields);
     }
     this.running = null;

@@ -27,8 +27,8 @@ export class SQLResult {
     this.node.hidden = false;
     this.node.replaceChildren(...[
       h('div', { class: 'toolbar' }, h('h2', {}, 'Result ', truncated && badge('bad', 'truncated')), h('p', { class: 'summary' }, summary)),
-      truncated && h('p', { class: 'notice' },
-        `This result is incomplete: the query stopped ${limits[answer.truncated_by] ?? 'early'}. Rows may be missing, and totals too low.`),
+      truncated && h('p', { class: 'notice' }, answer.truncated_by === 'output' ? 'Only the first rows are shown. The download has all.'
+        : `This result is incomplete: the query stopped ${limits[answer.truncated_by] ?? 'early'}. Rows may be missing, and totals too low.`),
       warnings.map((w) => h('p', { class: 'notice info' }, w)),
       h('div', { class: 'toolbar' }, facts.node, button('Download CSV', download)),
       pages(columns.slice(0, columnsMax), rows),
