@@ -102,13 +102,14 @@ var (
 	fileName = regexp.MustCompile(`^(deploy|docs|bench|tools|cmd|internal)/[A-Za-z0-9_./-]+$`)
 )
 
-// foreign are names of other programs, of the libraries, of things in the world, of fields in the server's log, and of
-// labels in its metrics.
+// foreign are names of other programs, of the libraries, of SQL, of things in the world, of fields in the server's log,
+// and of labels in its metrics.
 var foreign = []string{
 	"--location-trusted", "--max-time", "/etc/ayder/ayder.env", "/data", "sync_interval", "/var/lib/ayder",
 	"forwarded_to", "read_uncommitted", "idempotency_keys", "queue_groups", "jwt_issuer",
 	"restore_time", "restore_index", "commit_each_page", "on_reset", "on_failure", "auto_done", "--compressed",
 	"until_end", "has_journal", "stored_at", "tier_cache", "log_index", "/sys/block/DISK/queue/write_cache",
+	"allow_truncated", "arg_min", "arg_max", "key_format", "key_encoding", "key_schema", "key_schema_id", "key_message",
 }
 
 // removed are names of the last release that Upgrading tells its readers to give up.
