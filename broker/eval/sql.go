@@ -121,7 +121,7 @@ func formatOf(t *query.Table, lookup schema.Lookup) (query.Format, error) {
 // keyFormatOf is formatOf for the table's keys.
 func keyFormatOf(t *query.Table, lookup schema.Lookup) (query.Format, error) {
 	if t.Keys == nil || t.Keys.Type == query.KeysAsText || t.Keys.Type == query.KeysAsInteger {
-		return schema.Detect(lookup), nil
+		return schema.DetectKeys(lookup), nil
 	}
 	return schema.Compile(t.Keys, lookup)
 }
