@@ -20,7 +20,7 @@ func evalBase64Decimal(c *calculator, args []Value) Value {
 		}
 		raw = buf[:n]
 	}
-	if len(raw) == 0 || len(raw) > len(buf) || max(scale, -scale) > plainDigitsMax {
+	if len(raw) == 0 || len(raw) > len(buf) || scale < -plainDigitsMax || scale > plainDigitsMax {
 		return unfit
 	}
 	n := c.wide[0].SetBytes(raw)

@@ -40,13 +40,43 @@ type fieldWatch struct {
 	begun   bool      // a hundred has ended
 	changed bool      // too many of the last hundred were not as expected,
 	became  fieldType // but mostly this
+
+	// A slow topic may lose a field before its first hundred ends. So while a field is not settled, it has had the type
+	// usual in each message since the first, and in none of the last few.
+	settled bool
+	since   uint8 // those few, at most changedLeast
 }
 
-func (f *fieldWatch) see(t fieldType) {
-	f.types[t]++
-	f.seen++
+// see takes n messages, at most room.
+func (f *fieldWatch) see(t fieldType, n uint8) {
+	if !f.settled {
+		f.seeUnsettled(t)
+	}
+	f.types[t] += n
+	f.seen += n
 	if f.seen == hundred {
 		f.endHundred()
+	}
+}
+
+// room is how many messages the field can be told of in any order.
+func (f *fieldWatch) room() int {
+	if !f.settled {
+		return 1
+	}
+	return int(hundred - f.seen)
+}
+
+func (f *fieldWatch) seeUnsettled(t fieldType) {
+	switch {
+	case f.seen == 0 && !f.begun:
+		f.usual, f.settled = t, t == absentField
+	case t == f.usual:
+		f.settled, f.since = f.since > 0, 0
+	case t != absentField, f.since == 0 && f.seen < changedLeast:
+		f.settled, f.since = true, 0
+	default:
+		f.since = min(f.since+1, changedLeast)
 	}
 }
 
@@ -56,10 +86,12 @@ func (f *fieldWatch) endHundred() {
 	switch {
 	case changed:
 	case f.steady == steadyHundreds && !f.changed:
+	case !f.settled && (f.begun || f.types[f.usual] < steadyLeast):
 	case f.types[most] < steadyLeast || most == absentField:
 		f.steady = 0
 	case !f.begun:
 		f.usual, f.steady = most, steadyHundreds
+		f.settled, f.since = true, 0
 	case f.changed || most != f.usual: // a field that comes and goes in long runs is reported only once
 		f.usual, f.steady = most, 1
 	default:
@@ -80,9 +112,17 @@ func (f *fieldWatch) changeInHundred() (fieldType, bool) {
 	return fieldType(slices.Index(others[:], slices.Max(others[:]))), true
 }
 
+// expectNothing is for a field whose usual type is of no use, so that mending its producer is no change.
+func (f *fieldWatch) expectNothing() {
+	if _, changed := f.change(); !changed {
+		f.steady, f.begun = 0, true
+		f.settled, f.since = true, 0
+	}
+}
+
 func (f *fieldWatch) change() (became fieldType, changed bool) {
 	if became, changed = f.changeInHundred(); changed {
 		return became, true
 	}
-	return f.became, f.changed
+	return f.became, f.changed || f.since == changedLeast
 }

@@ -18,11 +18,11 @@ type InputReport struct {
 
 // Report is not for a watch that has yet to follow an operator.
 func (w *InputWatch) Report() InputReport {
-	w.collect()
+	w.catchUp()
 	r := InputReport{Tombstones: w.Tombstones}
 	var changed []string
-	for _, fields := range w.tables {
-		for _, f := range fields {
+	for _, t := range w.tables {
+		for _, f := range t.fields {
 			addCount(&r.Missing, f.name, f.missing)
 			if became, ok := f.change(); ok {
 				changed = append(changed, f.name)
@@ -54,12 +54,15 @@ func (w *InputWatch) reportLookup(i int, r *InputReport) {
 	if _, changed := l.change(); changed {
 		r.Changes = append(r.Changes, "the lookup in "+lookup.Topic+" found its rows, and now misses many")
 	}
-	if l.matched || l.missing == 0 || table.stats.Rows == 0 {
+	if text := table.mergedKeys(lookup); text != "" {
+		r.Changes = append(r.Changes, text)
+	}
+	if l.luck < hasNotMatched {
 		return
 	}
 	// The key that it has looked for is in no save, because a pipeline without a state keeps nothing of a message.
-	text, unlike := neverMatched(lookup, table, w.row.counts.lookups[i].example)
-	if unlike || l.missing >= changedLeast {
+	text, _ := neverMatched(lookup, table, &w.row.counts.lookups[i])
+	if l.luck == cannotMatch || (l.missing >= changedLeast && !lookup.Left) { // that may be a list of exceptions
 		r.Changes = append(r.Changes, text)
 	} else {
 		r.Doubts = append(r.Doubts, text)

@@ -19,25 +19,27 @@ type InputWatch struct {
 	// Of the operator that it follows.
 	op        Operator
 	row       *selectRow // nil in the JSON form
-	tables    [][]watchedField
+	tables    []watchedTable
 	filtering map[string]bool // the expressions that are evaluated for every message
 	collected [2]map[string]int
 	suspended bool
 }
 
-// watchedField says where a table's values have a field.
-type watchedField struct {
-	*fieldWatch
-	name      string
-	place     int
-	filtering bool // else only messages that pass the filter need it, and the others may be of another kind
-}
-
 // lookupWatch takes the row that a lookup finds for a field, which is missing after a miss.
 type lookupWatch struct {
 	fieldWatch
-	matched bool
+	luck lookupLuck
 }
+
+// lookupLuck is what is known of whether a lookup matches. It is saved, since its table and its keys are not.
+type lookupLuck uint8
+
+const (
+	untried lookupLuck = iota
+	hasMatched
+	hasNotMatched // although its table had rows
+	cannotMatch   // since their keys had another shape
+)
 
 // unusableWatch follows the unusable values of one field or expression.
 type unusableWatch struct {
@@ -55,7 +57,7 @@ const (
 
 // Follow makes op report to w, in place of the operator before it, which must have had the same definition.
 func (w *InputWatch) Follow(op Operator) {
-	w.collect()
+	w.flush()
 	w.op, w.collected = op, [2]map[string]int{}
 	w.row, w.tables = nil, nil
 	w.filtering = map[string]bool{}
@@ -99,35 +101,39 @@ func (w *InputWatch) followSelect(row *selectRow) {
 			fields = append(fields, watchedField{name: c.name, place: c.place, filtering: filtering})
 			w.filtering[c.name] = w.filtering[c.name] || slices.Contains(l.fields.times, c.place)
 		}
-		w.tables = append(w.tables, fields)
+		t := watchedTable{fields: fields}
+		if row.Join == nil || table >= len(row.From) { // the sides of a join share their hundreds
+			t.run = &row.counts.tables[table].run
+		}
+		w.tables = append(w.tables, t)
 	}
 }
 
 func (w *InputWatch) followFields(counts FieldCounts, prefix string, filter []condition) {
 	var fields []watchedField
 	for _, c := range counts {
-		filtering := readsField(filter, c.place)
+		reads := func(test *condition) bool { return test.part == partField && test.place == c.place }
+		filtering := (&condition{op: opAll, inner: filter}).has(reads)
 		fields = append(fields, watchedField{name: prefix + c.name, place: c.place, filtering: filtering})
 		w.filtering[c.name] = filtering
 	}
-	w.tables = append(w.tables, fields)
-}
-
-func readsField(filter []condition, place int) bool {
-	return slices.ContainsFunc(filter, func(c condition) bool {
-		return readsField(c.inner, place) || (c.op > opNot && c.part == partField && c.place == place)
-	})
+	w.tables = append(w.tables, watchedTable{fields: fields})
 }
 
 // fit gives each field and lookup of the operator its watch, which is the one in its place if there are as many.
 func (w *InputWatch) fit() {
-	if n := len(slices.Concat(w.tables...)); n != len(w.fields) {
+	n := 0
+	for _, t := range w.tables {
+		n += len(t.fields)
+	}
+	if n != len(w.fields) {
 		w.fields = make([]fieldWatch, n)
 	}
 	rest := w.fields
-	for _, fields := range w.tables {
-		for i := range fields {
-			fields[i].fieldWatch, rest = &rest[0], rest[1:]
+	for i := range w.tables {
+		t := &w.tables[i]
+		for j := range t.fields {
+			t.fields[j].fieldWatch, rest = &rest[0], rest[1:]
 		}
 	}
 	if w.row == nil {
@@ -139,7 +145,7 @@ func (w *InputWatch) fit() {
 
 // Ignore calls work, in which the operator is given messages that were counted before.
 func (w *InputWatch) Ignore(work func()) {
-	w.collect()
+	w.flush()
 	tombstones := w.Tombstones
 	w.suspended = true
 	work()
@@ -147,55 +153,94 @@ func (w *InputWatch) Ignore(work func()) {
 	w.suspended, w.Tombstones = false, tombstones
 }
 
-// seeMessage takes the values of a message that decodes. w may be nil.
-func (w *InputWatch) seeMessage(table int, values []Value, passed bool) {
-	if w != nil && !w.suspended {
-		w.countMessage(table, values, passed)
-	}
-}
+// active reports whether w, which may be nil, wants to see messages.
+func (w *InputWatch) active() bool { return w != nil && !w.suspended }
 
-func (w *InputWatch) countMessage(table int, values []Value, passed bool) {
-	w.seeFields(table, values, passed)
+// seeMessage takes the values of a message that decodes. s is asked only if it has not passed.
+func (w *InputWatch) seeMessage(table int, values []Value, shape uint64, passed bool, s screener) {
+	w.endRun(table)
+	t := &w.tables[table]
+	alike := t.see(values, shape, passed, s)
 	w.read[0]++
 	if w.read[0] == hundred {
 		w.endHundred(0)
 	}
-	if !passed {
-		return
+	if passed {
+		w.read[1]++
 	}
-	w.read[1]++
 	if w.read[1] == hundred {
 		w.endHundred(1)
 	}
-}
-
-func (w *InputWatch) seeFields(table int, values []Value, passed bool) {
-	for i := range w.tables[table] {
-		f := &w.tables[table][i]
-		kind := values[f.place].kind
-		if kind == Missing {
-			f.missing++
-		}
-		if passed || f.filtering {
-			f.see(typeOfKind[kind])
-		}
+	if alike {
+		t.beginRun(int(hundred - max(w.read[0], w.read[1])))
 	}
 }
 
-// seeLookup takes the columns that the i-th lookup has found, or nil. w may be nil.
-func (w *InputWatch) seeLookup(i int, found []Value) {
-	if w == nil || w.suspended {
-		return
+// seeRow takes the columns that a lookup has found in a table.
+func (w *InputWatch) seeRow(table int, found []Value) {
+	w.endRun(table)
+	l, t := w.lookupOf(table), &w.tables[table]
+	l.luck = hasMatched
+	l.see(nestedField, 1)
+	if t.see(found, shapeOfValues(found), true, nil) {
+		t.beginRun(l.room())
 	}
-	l := &w.lookups[i]
-	if found == nil {
-		l.missing++
-		l.see(absentField)
-		return
+}
+
+func (w *InputWatch) seeMiss(table int) {
+	w.endRun(table)
+	l := w.lookupOf(table)
+	l.missing++
+	l.see(absentField, 1)
+}
+
+// lookupOf is nil for a table that is none.
+func (w *InputWatch) lookupOf(table int) *lookupWatch {
+	if w.row == nil || table < len(w.row.From) {
+		return nil
 	}
-	l.matched = true
-	l.see(nestedField)
-	w.seeFields(len(w.row.From)+i, found, true)
+	return &w.lookups[table-len(w.row.From)]
+}
+
+func (w *InputWatch) endRun(table int) {
+	if run := w.tables[table].run; run != nil && run.granted > 0 {
+		w.countRun(table)
+	}
+}
+
+func (w *InputWatch) countRun(table int) {
+	all, passed := w.tables[table].endRun()
+	if l := w.lookupOf(table); l != nil {
+		l.see(nestedField, all)
+	} else {
+		w.read[0] += all
+		w.read[1] += passed
+	}
+}
+
+// flush adds all that the operator and the tables have counted.
+func (w *InputWatch) flush() {
+	w.collect()
+	for i := range w.tables {
+		w.endRun(i)
+		w.tables[i].flush()
+	}
+}
+
+// catchUp is flush, and a look at the tables of the lookups that have only missed.
+func (w *InputWatch) catchUp() {
+	w.flush()
+	for i := 0; w.row != nil && i < len(w.lookups); i++ {
+		l, table := &w.lookups[i], w.row.tables[i]
+		if l.luck == hasMatched || l.missing == 0 || table.stats.Rows == 0 {
+			continue
+		}
+		if c := &w.row.counts.lookups[i]; c.example != nil && c.shape != shapeOf(table.exampleKey()) {
+			l.luck = cannotMatch
+		} else if c.example != nil || l.luck == untried {
+			l.luck = hasNotMatched
+		}
+	}
 }
 
 // endHundred ends that of w.read[which].
@@ -205,6 +250,20 @@ func (w *InputWatch) endHundred(which int) {
 	for i := range w.unusable {
 		if u := &w.unusable[i]; w.filtering[u.text] == (which == 0) {
 			u.was, u.present = u.present, 0
+			if u.was >= changedLeast {
+				w.expectNothingOf(u.text)
+			}
+		}
+	}
+}
+
+func (w *InputWatch) expectNothingOf(name string) {
+	w.flush()
+	for _, t := range w.tables {
+		for _, f := range t.fields {
+			if f.name == name {
+				f.expectNothing()
+			}
 		}
 	}
 }

@@ -13,9 +13,12 @@ const (
 	watchChanged
 )
 
+// watchUnsettled is the bit of a field's second byte between its usual type and its steady hundreds.
+const watchUnsettled = 8
+
 // AppendState encodes w. docs/FORMAT.md has the format.
 func (w *InputWatch) AppendState(b []byte) []byte {
-	w.collect()
+	w.catchUp()
 	b = append(binary.AppendUvarint(b, w.Tombstones), w.read[:]...)
 	b = binary.AppendUvarint(b, uint64(len(w.fields)))
 	for i := range w.fields {
@@ -23,7 +26,7 @@ func (w *InputWatch) AppendState(b []byte) []byte {
 	}
 	b = binary.AppendUvarint(b, uint64(len(w.lookups)))
 	for i := range w.lookups {
-		b = appendBool(w.lookups[i].appendState(b), w.lookups[i].matched)
+		b = append(w.lookups[i].appendState(b), byte(w.lookups[i].luck))
 	}
 	b = binary.AppendUvarint(b, uint64(len(w.unusable)))
 	for _, u := range w.unusable {
@@ -54,6 +57,10 @@ func (f *fieldWatch) appendState(b []byte) []byte {
 		b[flags] |= watchChanged
 		b = append(b, byte(f.became))
 	}
+	if !f.settled {
+		b[flags+1] |= watchUnsettled
+		b = append(b, f.since)
+	}
 	return b
 }
 
@@ -65,7 +72,9 @@ func (w *InputWatch) ReadState(r *codec.Reader) {
 		read.fields = append(read.fields, readFieldWatch(r))
 	}
 	for range min(r.Uvarint(), uint64(r.Len())) {
-		read.lookups = append(read.lookups, lookupWatch{readFieldWatch(r), r.Bool()})
+		l := lookupWatch{readFieldWatch(r), lookupLuck(r.Uint8())}
+		r.Require(l.luck <= cannotMatch)
+		read.lookups = append(read.lookups, l)
 	}
 	for range min(r.Uvarint(), unusableWatchesMax) {
 		u := unusableWatch{r.Uint8(), string(r.Prefixed()), r.Uvarint(), r.Uvarint(), r.Uvarint()}
@@ -75,6 +84,7 @@ func (w *InputWatch) ReadState(r *codec.Reader) {
 	if r.Failed() {
 		return
 	}
+	w.flush()
 	op := w.op
 	*w = read
 	if op != nil {
@@ -84,7 +94,7 @@ func (w *InputWatch) ReadState(r *codec.Reader) {
 
 func readFieldWatch(r *codec.Reader) (f fieldWatch) {
 	flags, usual := r.Uint8(), r.Uint8()
-	f.steady, f.usual = usual>>4, fieldType(usual&15)
+	f.steady, f.usual = usual>>4, fieldType(usual&7)
 	seen := 0
 	for t := range f.types {
 		if flags&(1<<t) != 0 {
@@ -100,6 +110,10 @@ func readFieldWatch(r *codec.Reader) (f fieldWatch) {
 	if f.changed {
 		f.became = fieldType(r.Uint8())
 	}
+	if f.settled = usual&watchUnsettled == 0; !f.settled {
+		f.since = r.Uint8()
+	}
+	r.Require(f.since <= changedLeast)
 	r.Require(seen < hundred && f.steady <= steadyHundreds && max(f.usual, f.became) < fieldTypes)
 	return f
 }

@@ -75,6 +75,35 @@ func TestAPipelineReportsChangesOfItsInputByOneRule(t *testing.T) {
 		"among other events": {"SELECT v FROM t WHERE k = 1", []phase{
 			{200, `{"k":1,"v":1} {"k":2}`, ""}, {500, `{"k":2}`, ""}, {40, `{"k":1} {"k":2}`, gone},
 		}},
+		"among bursts of other events": {"SELECT v FROM t WHERE v > 80 AND k = 1", []phase{
+			{200, `{"k":1,"v":1}`, ""}, {500, `{"k":2}`, ""}, {20, `{"k":1}`, gone},
+		}},
+		"in a filter, among other events": {"SELECT v FROM t WHERE k = 1 AND v > 80", []phase{
+			{200, `{"k":1,"v":1} {"k":2}`, ""}, {40, `{"k":1} {"k":2}`, gone},
+		}},
+		"Debezium's deletes": {`SELECT count(l.name) FROM t JOIN TABLE l ON l._key = after.v WHERE op <> 'd'
+			GROUP BY TUMBLE(after.ts, '1s')`, []phase{
+			{200, `{"op":"c","after":{"v":1,"ts":1}}`, ""}, {200, `{"op":"d","after":null}`, ""},
+		}},
+		"in a join, among bursts": {`SELECT a.v FROM t a JOIN t b ON a.v = b.v AND a.k = 1
+			AND b.ts BETWEEN a.ts AND a.ts + INTERVAL '1s'`, []phase{
+			{200, `{"k":1,"v":1,"ts":1}`, ""}, {200, `{"k":2}`, ""},
+			{20, `{"k":1,"ts":1}`, "the field a.v was a number, and is now missing or null"},
+		}},
+		"on a slow topic": {alert, []phase{
+			{20, good, ""}, {19, `{"w":1}`, ""}, {1, `{"w":1}`, gone}, {500, `{}`, gone},
+			{1, good, ""}, {500, `{}`, ""},
+		}},
+		"at the end of the first hundred": {"SELECT v FROM t", []phase{
+			{90, good, ""}, {19, `{}`, ""}, {1, `{}`, gone}, {2000, `{}`, gone},
+		}},
+		"mended": {alert, []phase{
+			{300, `{"v":"1"}`, "v has many unusable values, which count as null"}, {1100, good, ""}, {20, `{}`, gone},
+		}},
+		"optional from early on": {alert, []phase{{19, good, ""}, {500, `{}`, ""}}},
+		"a list of exceptions": {"SELECT v FROM t LEFT JOIN TABLE l ON l._key = v WHERE l._key IS NULL", []phase{
+			{500, `{"v":2}`, ""},
+		}},
 		"never usable": {"SELECT v + 1 FROM t WHERE k = 1", []phase{
 			{200, `{"k":1,"v":"1"}` + strings.Repeat(` {"k":2}`, 9), "v has many unusable values, which count as null"},
 			{180, `{"k":1,"v":1}`, ""},
@@ -87,6 +116,11 @@ func TestAPipelineReportsChangesOfItsInputByOneRule(t *testing.T) {
 			{1, `{"v":3}`, "the lookup in l has never matched: the table has keys such as '1', " +
 				"and it has looked for '3'"},
 			{1, good, ""}, {500, `{"v":2}`, ""},
+		}},
+		"a lookup that cannot match": {"SELECT l.name FROM t JOIN TABLE l ON l._key.id = v", []phase{
+			{1, good, `the lookup in l has never matched: the table has keys such as '1', and it has looked for ` +
+				`'{"id":1}'; compare l._key with one value`},
+			{0, good, "the lookup in l has never matched: the table has keys such as '1'"},
 		}},
 		"a lookup's column": {lookup, []phase{
 			{100, good, ""}, {20, `{"v":9}`, "the field l.name was text, and is now missing or null"},
@@ -133,4 +167,33 @@ func FuzzInputWatchState(f *testing.F) {
 		w.watch.ReadState(new(codec.NewReader(state)))
 		w.send(150, inTurn(`{"v":1}`, `{"v":"x"}`))
 	})
+}
+
+func TestAWatchDoesNotDependOnWhenItIsAsked(t *testing.T) {
+	const text = "SELECT a + 1, b, c, l.name FROM t LEFT JOIN TABLE l ON l._key = v WHERE k = 1 AND w > 0"
+	all := topics{"l": {`1={"name":"one"}`, `2={}`}}
+	for seed := range uint64(20) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		var often, once query.InputWatch
+		ops := []query.Operator{all.operator(t, text), all.operator(t, text)}
+		often.Follow(ops[0])
+		once.Follow(ops[1])
+		fields := []string{`"a":1`, `"b":1`, `"c":1`, `"k":1`, `"v":1`, `"w":1`}
+		for range 40 {
+			m := &query.Message{Value: []byte("{" + strings.Join(fields, ",") + "}")}
+			for range 1 + rng.IntN(1<<rng.IntN(9)) {
+				for _, op := range ops {
+					if err := op.Push(0, m, func(query.Row) {}); err != nil {
+						t.Fatal(err)
+					}
+				}
+				often.Report()
+			}
+			i := rng.IntN(len(fields))
+			fields[i] = fields[i][:4] + []string{`1`, `1`, `1`, `2`, `0`, `null`, `"x"`}[rng.IntN(7)]
+		}
+		if got, want := once.AppendState(nil), often.AppendState(nil); string(got) != string(want) {
+			t.Errorf("seed %d: %x, want %x", seed, got, want)
+		}
+	}
 }

@@ -96,8 +96,9 @@ func (o *joinOperator) take(source int, m *Message, emit func(Row)) {
 		o.skip(uint8(source), m, o.why)
 	}
 	o.counted[source].note(o.readers[source].values, false)
-	if o.lastDrop.why == nil && !m.Tombstone {
-		o.watch.seeMessage(source, o.readers[source].values, true)
+	if o.lastDrop.why == nil && !m.Tombstone && o.watch.active() {
+		values := o.readers[source].values
+		o.watch.seeMessage(source, values, shapeOfValues(values), true, nil)
 	}
 }
 

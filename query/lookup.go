@@ -3,6 +3,7 @@ package query
 import (
 	"bytes"
 	"encoding/binary"
+	"hash/crc32"
 
 	"ayder/internal/codec"
 )
@@ -25,6 +26,9 @@ type LookupTable struct {
 	encoded    []byte
 	formerKeys bool // its rows were put by the rules of 0.8.0
 
+	keyFields [2]string // the first names that keys with a single field have had
+	merged    bool      // since there are two, a row has replaced that of another key
+
 	recording uint32 // the number of the current recording; 0: there is none
 	found     []byte
 }
@@ -45,6 +49,8 @@ type lookupEntry struct {
 	previous, next   int32  // in its list
 	recordedIn       uint32 // see LookupTable.recording
 	deleted          bool
+	tombstone        bool   // else a deleted one does not decode
+	form             uint16 // a hash of the message's key, since several keys may have one spelling
 }
 
 type lookupList struct{ first, last int32 }
@@ -93,6 +99,7 @@ func (t *LookupTable) Put(m *Message) {
 		return
 	}
 	e := lookupEntry{offset: m.Offset, storedMs: m.StoredMs, partition: m.Partition, deleted: m.Tombstone}
+	e.tombstone, e.form = m.Tombstone, uint16(crc32.ChecksumIEEE(m.Key))
 	var row []byte
 	if !m.Tombstone {
 		var err error
@@ -110,7 +117,9 @@ func (t *LookupTable) Put(m *Message) {
 func (t *LookupTable) put(e lookupEntry, key, row []byte) {
 	hash := t.entries.hash(key)
 	if id := t.locate(hash, key); id != none {
-		if !e.replaces(t.entries.at(id)) {
+		old := t.entries.at(id)
+		t.merged = t.merged || (t.keyFields[1] != "" && e.form != old.form && !e.deleted && !old.deleted)
+		if !e.replaces(old) {
 			return
 		}
 		t.remove(id)
@@ -134,6 +143,9 @@ func (t *LookupTable) put(e lookupEntry, key, row []byte) {
 }
 
 func (e *lookupEntry) replaces(old *lookupEntry) bool {
+	if e.form != old.form && e.tombstone != old.tombstone { // it deletes only its own key, as in compaction
+		return old.tombstone
+	}
 	if e.partition == old.partition || e.storedMs == old.storedMs {
 		return e.partition >= old.partition
 	}

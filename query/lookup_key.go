@@ -1,23 +1,35 @@
 package query
 
-import "ayder/internal/jsonscan"
+import (
+	"bytes"
+	"fmt"
+
+	"ayder/internal/jsonscan"
+)
 
 // keySpeller gives the keys of a table, and the values that are looked up in it, one spelling:
 //
 //	7   "7"   {"id":7}   {"id":7.0}   {"schema":…,"payload":{"id":7}}   the same in Avro     7
 //	007   "007"                                                                              007
-//	{"b":2, "a":1}                                                                           {"a":1,"b":2}
+//	{"b":2, "a":"1"}                                                                         {"a":1,"b":2}
 //
 // A pipeline's journal has the keys of the rows that it found in this spelling, so it must not change.
 type keySpeller struct {
 	scan      jsonscan.Scanner
 	canonical canonicalizer
+
+	keepsNames bool   // the lookup names the fields, so {"id":7} does not stand for 7
+	dropped    []byte // the name of the only field of the last value, in quotes; else nil
 }
+
+// isOwnSpelling reports at a glance whether v is plain text.
+func isOwnSpelling(v *Value) bool { return v.kind == String && !mayBeStructured(v.text) }
 
 // keyLayersMax bounds the work on a key such as {"a":{"a":{"a":…}}}.
 const keyLayersMax = 8
 
 func (s *keySpeller) appendSpelling(b []byte, v Value) []byte {
+	s.dropped = nil
 	for range keyLayersMax {
 		inner, ok := s.unwrap(v)
 		if !ok {
@@ -26,12 +38,37 @@ func (s *keySpeller) appendSpelling(b []byte, v Value) []byte {
 		v = inner
 	}
 	switch {
+	case v.kind == JSON && v.text[0] == '{':
+		return s.appendFields(b, s.canonical.of(v.text))
 	case v.kind == JSON:
 		return append(b, s.canonical.of(v.text)...)
 	case v.kind == Int || !v.isNumber():
 		return appendAsText(b, &v)
 	}
 	return v.appendDigits(b)
+}
+
+// appendFields appends a canonical object, without the quotes around texts that spell a number.
+func (s *keySpeller) appendFields(b, object []byte) []byte {
+	b = append(b, '{')
+	first := len(b)
+	for name, next := s.scan.Element(object, 0); name != nil; name, next = s.scan.Element(object, next) {
+		if len(b) > first {
+			b = append(b, ',')
+		}
+		var value []byte
+		value, next = s.scan.Element(object, next)
+		b = append(append(b, name...), ':')
+		if value[0] == '"' && (value[1] == '-' || value[1]-'0' < 10) {
+			if text := value[1 : len(value)-1]; s.scan.Valid(text) && text[len(text)-1] != ' ' {
+				if with := NumberValue(text).appendDigits(b); bytes.Equal(with[len(b):], text) {
+					value = text
+				}
+			}
+		}
+		b = append(b, value...)
+	}
+	return append(b, '}')
 }
 
 // unwrap returns what a text says in JSON, or the value of an object's only member.
@@ -41,7 +78,7 @@ func (s *keySpeller) unwrap(v Value) (Value, bool) {
 			return scalarValue(connectPayload(&s.scan, text)), true
 		}
 	}
-	if v.kind != JSON || v.text[0] != '{' {
+	if v.kind != JSON || v.text[0] != '{' || s.keepsNames {
 		return v, false
 	}
 	name, next := s.scan.Element(v.text, 0)
@@ -49,8 +86,11 @@ func (s *keySpeller) unwrap(v Value) (Value, bool) {
 		return v, false
 	}
 	only, next := s.scan.Element(v.text, next)
-	if name, _ = s.scan.Element(v.text, next); name != nil || only[0] == 'n' {
+	if second, _ := s.scan.Element(v.text, next); second != nil || only[0] == 'n' {
 		return v, false
+	}
+	if s.dropped == nil {
+		s.dropped = name
 	}
 	return scalarValue(only), true
 }
@@ -67,7 +107,29 @@ func (t *LookupTable) indexKey(key []byte) []byte {
 		return key
 	}
 	r.spelt = r.speller.appendSpelling(r.spelt[:0], v)
+	t.noteKeyField(r.speller.dropped)
 	return r.spelt
+}
+
+// noteKeyField takes the name of a key's only field, or nil.
+func (t *LookupTable) noteKeyField(name []byte) {
+	switch name = name[:min(len(name), exampleKeyBytes)]; {
+	case name == nil || string(name) == t.keyFields[0]:
+	case t.keyFields[0] == "":
+		t.keyFields[0] = string(name)
+	case t.keyFields[1] == "":
+		t.keyFields[1] = string(name)
+	}
+}
+
+// mergedKeys describes a table that has taken keys such as {"user":7} and {"order":7} for one. Else it is "".
+func (t *LookupTable) mergedKeys(l *Lookup) string {
+	if !t.merged {
+		return ""
+	}
+	return fmt.Sprintf("the table %s has keys with the field %s and keys with %s, and some have the same value; name "+
+		"the field, as in ON %s._key.%[2]s = …, or write WITH (key_format = 'text') after the topic",
+		l.Topic, validUTF8([]byte(t.keyFields[0])), validUTF8([]byte(t.keyFields[1])), l.Name)
 }
 
 // hasRawKeys reports whether the table goes by the bytes of its keys.
@@ -90,10 +152,10 @@ func (r *selectRow) findRow(t *LookupTable, v *Value) (row []byte, found bool) {
 	case v.kind != String && v.kind != JSON, t.hasRawKeys():
 		// As it is written first: the number 1.50 finds the text 1.50.
 		r.key = appendAsText(r.key[:0], v)
-		if row, found = t.find(r.key); found || v.kind == String {
+		if row, found = t.find(r.key); found || v.kind == String || v.kind == JSON {
 			return row, found
 		}
-		if v.kind != JSON && !v.isNumber() { // as a decoded key has it: a time in RFC 3339, bytes in base64
+		if !v.isNumber() { // as a decoded key has it: a time in RFC 3339, bytes in base64
 			r.text = v.AppendJSON(r.text[:0])
 			value = scalarValue(r.text)
 		}
@@ -102,7 +164,7 @@ func (r *selectRow) findRow(t *LookupTable, v *Value) (row []byte, found bool) {
 	return t.find(r.key)
 }
 
-// compileKey compiles what a lookup looks for. Several fields make an object, which is null if one of them is.
+// compileKey compiles what a lookup looks for. Its fields make an object, which is null if one of them is.
 func (r *selectRow) compileKey(l *Lookup) func() *Value {
 	if l.Key != nil {
 		return r.calc.value(l.Key)

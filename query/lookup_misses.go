@@ -2,21 +2,23 @@ package query
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 	"strings"
+
+	"ayder/internal/jsonscan"
 )
 
-// How much of a key is shown as an example, and how much is kept to tell its shape.
-const (
-	exampleKeyBytes = 80
-	keptKeyBytesMax = 1 << 10
-)
+// exampleKeyBytes is how much of a key is shown as an example.
+const exampleKeyBytes = 80
 
 // lookupCount counts the rows that a lookup has found no row for.
 type lookupCount struct {
 	missed  int
 	matched bool
 	example []byte // the first key that it has not found, cut short; nil: each was null
+	shape   keyShape
 }
 
 func (c *lookupCount) noteMiss(key *Value, spelt []byte) {
@@ -25,38 +27,38 @@ func (c *lookupCount) noteMiss(key *Value, spelt []byte) {
 		if key.kind == Bytes {
 			spelt = key.text
 		}
-		c.example = append([]byte{}, spelt[:min(len(spelt), keptKeyBytesMax)]...)
-		if len(spelt) > keptKeyBytesMax && !isBinary(spelt) { // it may be cut within a character
-			c.example = validUTF8(c.example)
-		}
+		c.example, c.shape = append([]byte{}, spelt[:min(len(spelt), exampleKeyBytes+1)]...), shapeOf(spelt)
 	}
 }
 
-// keyShape tells apart keys that can never be equal.
-type keyShape uint8
+// keyShape tells apart keys that can never be equal. That of an object is a hash of its fields' names.
+type keyShape uint64
 
 const (
 	plainKey keyShape = iota
 	binaryKey
-	compositeKey
 )
 
 func shapeOf(spelt []byte) keyShape {
 	switch {
-	case bytes.HasPrefix(spelt, []byte(`{"`)):
-		return compositeKey
+	case bytes.HasPrefix(spelt, []byte(`{"`)) && new(jsonscan.Scanner).Valid(spelt):
+		var sum keyShape
+		for name := range members(spelt) {
+			sum += keyShape(crc32.ChecksumIEEE(name)) + 2
+		}
+		return sum
 	case isBinary(spelt):
 		return binaryKey
 	}
 	return plainKey
 }
 
-func showKey(spelt []byte) string {
+func showKey(spelt []byte, shape keyShape) string {
 	short, rest := spelt[:min(len(spelt), exampleKeyBytes)], ""
 	if len(short) < len(spelt) {
 		rest = "…"
 	}
-	if shapeOf(spelt) == binaryKey {
+	if shape == binaryKey {
 		return fmt.Sprintf("the bytes %x%s", short, rest)
 	}
 	return "'" + strings.ToValidUTF8(string(short), "") + rest + "'"
@@ -72,27 +74,42 @@ func (t *LookupTable) exampleKey() []byte {
 	panic("bug: the table has no row")
 }
 
-// neverMatched describes a lookup that has found nothing in a table with rows. example is a key that it has looked for,
-// or nil. unlike says that the two keys are not even of one shape.
-func neverMatched(l *Lookup, t *LookupTable, example []byte) (text string, unlike bool) {
+// neverMatched describes a lookup that has found nothing. unlike says that its first key and the table's are not even
+// of one shape.
+func neverMatched(l *Lookup, t *LookupTable, c *lookupCount) (text string, unlike bool) {
+	text = fmt.Sprintf("the lookup in %s has never matched", l.Topic)
+	if t.stats.Rows == 0 { // they are not in memory now
+		return text, false
+	}
 	has := t.exampleKey()
-	text = fmt.Sprintf("the lookup in %s has never matched: the table has keys such as %s", l.Topic, showKey(has))
-	if example == nil {
+	theirs := shapeOf(has)
+	text += ": the table has keys such as " + showKey(has, theirs)
+	if c.example == nil {
 		return text, false
 	}
-	text += ", and it has looked for " + showKey(example)
-	const declare = "; say what the keys are after the topic, as in WITH (key_format = 'integer') for Kafka's " +
-		"binary integers, or with key_format and key_schema for Avro and Protobuf"
-	switch ours, theirs := shapeOf(example), shapeOf(has); {
-	case ours == theirs:
+	text += ", and it has looked for " + showKey(c.example, c.shape)
+	switch {
+	case c.shape == theirs:
 		return text, false
-	case ours == binaryKey || theirs == binaryKey:
-		return text + declare, true
-	case theirs == compositeKey:
-		return text + fmt.Sprintf("; compare each field of the key, as in ON %s._key.a = … AND %[1]s._key.b = …",
-			l.Name), true
+	case theirs == binaryKey:
+		return text + adviseOnBytes(has), true
+	case c.shape == binaryKey:
+		return text + adviseOnBytes(c.example), true
+	case theirs == plainKey:
+		return text + fmt.Sprintf("; compare %s._key with one value", l.Name), true
 	}
-	return text + fmt.Sprintf("; compare %s._key with one value", l.Name), true
+	return text + fmt.Sprintf("; compare each field of the key, as in ON %s._key.a = … AND %[1]s._key.b = …",
+		l.Name), true
+}
+
+func adviseOnBytes(key []byte) string {
+	text := "; say what the keys are after the topic, as in WITH (key_format = 'integer') for Kafka's binary " +
+		"integers, or with key_format and key_schema for Avro and Protobuf"
+	if hasSchemaID(key) {
+		text += fmt.Sprintf("; if they have Confluent's header, the schema %d must be in the registry, and the token "+
+			"must be able to read it", binary.BigEndian.Uint32(key[1:]))
+	}
+	return text
 }
 
 // neverMatched is that of the i-th lookup of a query, or "".
@@ -101,17 +118,20 @@ func (r *selectRow) neverMatched(i int) (text string, unlike bool) {
 	if c.matched || c.missed == 0 || r.tables[i].stats.Rows == 0 {
 		return "", false
 	}
-	return neverMatched(&r.Lookups[i], r.tables[i], c.example)
+	return neverMatched(&r.Lookups[i], r.tables[i], c)
 }
 
-// checkLookups fails a query with a lookup that could not have matched any row of its table.
+// checkLookups fails a query with a lookup that could not have matched any row of its table, or has lost some.
 func (r *selectRow) checkLookups() error {
 	for i, t := range r.tables {
+		if text := t.mergedKeys(&r.Lookups[i]); text != "" {
+			return &ExprError{At: r.Lookups[i].At, Message: text}
+		}
 		text, unlike := r.neverMatched(i)
 		if !unlike {
 			continue
 		}
-		shape := shapeOf(r.counts.lookups[i].example)
+		shape := r.counts.lookups[i].shape
 		t.each(func(e *lookupEntry) { unlike = unlike && (e.deleted || shapeOf(t.key(e)) != shape) })
 		if unlike {
 			return &ExprError{At: r.Lookups[i].At, Message: text}

@@ -3,6 +3,7 @@ package query
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
 	"unicode/utf8"
 
 	"ayder/internal/jsonscan"
@@ -49,6 +50,14 @@ func (t *tableLayout) newKeyLayout(keys *Decode) keyLayout {
 		}
 	}
 	return l
+}
+
+// NamesKeyFormats reports whether the statement has options for keys, or reads their fields. The rules of 0.8.0 would
+// pass over some of that, and that release cannot run it.
+func (p *Program) NamesKeyFormats() bool {
+	names := func(l *tableLayout) bool { return l.key.declared != "" || l.key.paths != nil }
+	return slices.ContainsFunc(p.layouts, names) ||
+		slices.ContainsFunc(p.Lookups, func(l Lookup) bool { return l.KeyFields != nil })
 }
 
 // keyReader decodes the keys of a table. It belongs to one goroutine.
@@ -151,10 +160,14 @@ func asKey(v Value) Value {
 // structuredJSON returns text without white space if it is a JSON object, array or string. Digits alone are not taken
 // for JSON, because the keys 007 and 1.10 are names.
 func structuredJSON(scan *jsonscan.Scanner, text []byte) ([]byte, bool) {
-	if len(text) < 2 || (text[0] != '{' && text[0] != '[' && text[0] != '"') || !scan.Valid(text) {
+	if !mayBeStructured(text) || !scan.Valid(text) {
 		return nil, false
 	}
 	return bytes.TrimSpace(text), true
+}
+
+func mayBeStructured(text []byte) bool {
+	return len(text) >= 2 && (text[0] == '{' || text[0] == '[' || text[0] == '"')
 }
 
 // connectPayload takes a value out of the {"schema":…,"payload":…} that Kafka Connect's JsonConverter puts around it.

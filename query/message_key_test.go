@@ -51,7 +51,7 @@ func compileKeyed(t *testing.T, text string, table iter.Seq[*query.Message]) (*q
 	}
 	var formats []query.Format
 	for _, table := range s.Select.Tables() {
-		keys := schema.Detect(keySchema)
+		keys := schema.DetectKeys(keySchema)
 		if k := table.Keys; k != nil && k.Type != query.KeysAsText && k.Type != query.KeysAsInteger {
 			if keys, err = schema.Compile(k, keySchema); err != nil {
 				t.Fatal(err)
@@ -180,7 +180,8 @@ func TestALookupCountsItsMissesAndSaysIfItNeverMatches(t *testing.T) {
 	}{
 		{nil, []string{`"missed":{"l":3}`, `} []`}},
 		{[]string{`2`, `{}`}, []string{`"missed":{"l":2}`, `} []`}},
-		{[]string{`{"id":2}`, `{}`, wrapped7, `{}`, avroLong7, ``, `"2"`, ``}, []string{`"missed":{"l":3}`, `} []`}},
+		{[]string{`{"id":2}`, `{}`, wrapped7, `{}`, wrapped7, ``, `{"id":2}`, ``},
+			[]string{`"missed":{"l":3}`, `} []`}},
 		{[]string{`c-1`, `{}`}, []string{`"missed":{"l":3}`, never + "'c-1', and it has looked for '1'"}},
 		{[]string{long7, `{}`}, []string{"error: " + never + "the bytes 0000000000000007", "key_format = 'integer'"}},
 		{[]string{`{"a":1,"b":2}`, `{}`}, []string{"error: " + never + `'{"a":1,"b":2}'`, "l._key.a"}},

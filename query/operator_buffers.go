@@ -68,13 +68,13 @@ func (t *LookupTable) BufferBytes() int { return t.reader.bufferBytes() }
 // DropBuffers drops those, and the message that the decoder still points to.
 func (t *LookupTable) DropBuffers() {
 	r := t.reader // in place, because encode is its method
-	rules := r.rules
+	rules, keepsNames := r.rules, r.speller.keepsNames
 	*r = *newTableReader(r.tableLayout, make([]Value, len(r.values)), r.counts)
-	r.rules = rules
+	r.rules, r.speller.keepsNames = rules, keepsNames
 }
 
 func (r *selectRow) bufferBytes() int {
-	n := r.calc.bufferBytes() + cap(r.key) + cap(r.text)
+	n := r.calc.bufferBytes() + r.screen.calc.bufferBytes() + cap(r.key) + cap(r.text)
 	if r.reader != nil {
 		n += r.reader.bufferBytes()
 	}

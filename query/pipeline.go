@@ -236,8 +236,8 @@ func (o *queryOperator) Push(_ int, m *Message, emit func(Row)) error {
 	}
 	what := o.evaluate(m)
 	o.counted.note(o.values, what == matched)
-	if what != skipped {
-		o.watch.seeMessage(0, o.values, what == matched)
+	if o.watch.active() && what != skipped {
+		o.watch.seeMessage(0, o.values, shapeOfValues(o.values), what == matched, o.evaluator)
 	}
 	switch {
 	case what == skipped:

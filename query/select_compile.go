@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 )
 
 // Program is a compiled Select. It is immutable.
@@ -182,7 +183,8 @@ func (p *Program) NewTables() (tables []*LookupTable) {
 	for i, l := range p.layouts[len(p.From):] {
 		r := newTableReader(l, make([]Value, l.size()), newColumnCounts(l))
 		decode, _ := json.Marshal([]*Decode{p.Lookups[i].Decode, p.Lookups[i].Keys}) // they have only texts and numbers
-		t := newLookupTable(r.appendRow, l.keptMeaning()+string(decode))
+		r.speller.keepsNames = p.Lookups[i].Key == nil
+		t := newLookupTable(r.appendRow, l.keptMeaning()+string(decode)+strconv.FormatBool(r.speller.keepsNames))
 		t.reader = r
 		tables = append(tables, t)
 	}

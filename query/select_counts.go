@@ -140,6 +140,10 @@ type columnCounts struct {
 	table    string
 	messages int
 	columns  []columnCount
+
+	// For an InputWatch.
+	shape uint64 // of the last message
+	run   fieldRun
 }
 
 type columnCount struct {
@@ -164,10 +168,12 @@ func newColumnCounts(l *tableLayout) *columnCounts {
 // note counts the message that d has decoded into values.
 func (c *columnCounts) note(values []Value, d Decoder) {
 	c.messages++
-	columns := c.columns
+	columns, shape := c.columns, uint64(0)
 	for i := range columns {
 		column := &columns[i]
-		switch v := &values[column.place]; {
+		v := &values[column.place]
+		shape = addKind(shape, v.kind)
+		switch {
 		case v.kind > Null:
 		case v.kind == Missing:
 			column.missing++
@@ -179,6 +185,7 @@ func (c *columnCounts) note(values []Value, d Decoder) {
 			column.nulls++
 		}
 	}
+	c.shape = shape
 	if c.messages&(c.messages-1) == 0 { // a few messages, each twice as far on
 		c.suggest(d)
 	}

@@ -13,6 +13,7 @@ type selectSide struct {
 	counts  *selectCounts
 	calc    *calculator
 	filter  func() bool
+	screen  *screen
 	time    func() *Value // nil: the log's time
 	timeUse *use
 	keys    []func() *Value
@@ -31,6 +32,7 @@ func newSelectSideReader(s *joinSide, counts *selectCounts) *sideReader {
 	side.reader = newTableReader(l, make([]Value, l.size()), counts.tables[s.number])
 	side.calc = s.program.newCalculator(side.reader.values, l.slot, counts)
 	side.filter = side.calc.testIfAny(side.Filter)
+	side.screen = s.program.newScreen(side.Filter, len(s.program.From), side.reader.values, l.slot)
 	if side.Time != nil {
 		side.time, side.timeUse = side.calc.value(side.Time), counts.useOf(side.Time, 't')
 	}
@@ -54,7 +56,9 @@ func (r *sideReader) readSelect(m *Message) error {
 	}
 	r.row, r.key = r.row[:0], r.key[:0]
 	r.unwanted = !s.filter()
-	s.counts.watch.seeMessage(r.number, r.values, !r.unwanted)
+	if w := s.counts.watch; w.active() {
+		w.seeMessage(r.number, r.values, s.reader.counts.shape, !r.unwanted, s.screen)
+	}
 	switch why := r.readSelectTime(m); {
 	case why == nil:
 	case r.unwanted:

@@ -18,7 +18,8 @@ type selectRow struct {
 	stored   [][]int      // by table: the slots of what is kept of its messages
 	on       func() bool
 	lookups  []lookupStep
-	where    func() bool   // may be nil
+	where    func() bool // may be nil
+	screen   *screen
 	time     func() *Value // nil: the log's time
 	timeUse  *use
 	computed []func() *Value
@@ -45,8 +46,33 @@ type groupInput struct {
 }
 
 type lookupStep struct {
-	key func() *Value
-	on  func() bool
+	key   func() *Value
+	on    func() bool // may be nil
+	table int
+	rows  *LookupTable
+	count *lookupCount
+	run   *fieldRun
+
+	values, fields []Value // of the table: all, and those that are not the message's own
+	stored         []int
+	ownKey         *Value // the table's column _key; may be nil
+}
+
+func (r *selectRow) newLookupStep(i int) lookupStep {
+	table := len(r.From) + i
+	layout, values := r.layouts[table], r.values[r.bases[table]:]
+	l := lookupStep{
+		key: r.compileKey(&r.Lookups[i]), table: table, rows: r.tables[i], count: &r.counts.lookups[i],
+		run: &r.counts.tables[table].run, values: values, fields: values[:len(layout.fields.paths)],
+		stored: r.stored[table],
+	}
+	if on := r.Lookups[i].On; on != nil {
+		l.on = r.calc.test(on)
+	}
+	if layout.keySlot >= 0 {
+		l.ownKey = &values[layout.keySlot]
+	}
+	return l
 }
 
 func newSelectRow(p *Program, tables []*LookupTable, counts *selectCounts) *selectRow {
@@ -60,12 +86,13 @@ func newSelectRow(p *Program, tables []*LookupTable, counts *selectCounts) *sele
 	for _, l := range p.layouts {
 		r.stored = append(r.stored, l.keptSlots())
 	}
-	for _, l := range p.Lookups {
-		r.lookups = append(r.lookups, lookupStep{r.compileKey(&l), r.calc.testIfAny(l.On)})
+	for i := range p.Lookups {
+		r.lookups = append(r.lookups, r.newLookupStep(i))
 	}
 	if p.Where != nil {
 		r.where = r.calc.test(p.Where)
 	}
+	r.screen = p.newScreen(p.Where, len(p.From), r.values, p.slot)
 	if p.WindowTime != nil {
 		r.time, r.timeUse = r.calc.value(p.WindowTime), counts.useOf(p.WindowTime, 't')
 	}
@@ -151,7 +178,7 @@ func (r *selectRow) load(table int, kept []byte) {
 // complete finishes the row that was begun, and reports whether it is wanted.
 func (r *selectRow) complete() bool {
 	for i := range r.lookups {
-		if !r.lookUp(i) && !r.Lookups[i].Left {
+		if !r.lookUp(&r.lookups[i]) && !r.Lookups[i].Left {
 			return false
 		}
 	}
@@ -197,25 +224,35 @@ func (r *selectRow) checkInputs() {
 }
 
 // lookUp adds the columns of a lookup, or nulls if it finds nothing.
-func (r *selectRow) lookUp(i int) bool {
-	table, count := len(r.From)+i, &r.counts.lookups[i]
+func (r *selectRow) lookUp(l *lookupStep) bool {
 	var row []byte
-	key, found := r.lookups[i].key(), false
-	if key.kind > Null {
-		row, found = r.findRow(r.tables[i], key)
+	key, found := l.key(), false
+	spelt := key.text
+	if isOwnSpelling(key) {
+		row, found = l.rows.find(spelt)
+	} else if key.kind > Null {
+		row, found = r.findRow(l.rows, key)
+		spelt = r.key
 	}
 	if found {
-		count.matched = true
-		r.load(table, row)
-		r.counts.watch.seeLookup(i, r.values[r.bases[table]:])
-		if r.lookups[i].on() {
+		l.count.matched = true
+		loadKept(l.values, l.stored, row)
+		if l.ownKey != nil {
+			*l.ownKey = asKey(*l.ownKey)
+		}
+		if w := r.counts.watch; w != nil && !l.run.takes(shapeOfValues(l.fields), true) && w.active() {
+			w.seeRow(l.table, l.fields)
+		}
+		if l.on == nil || l.on() {
 			return true
 		}
-	} else {
-		count.noteMiss(key, r.key)
-		r.counts.watch.seeLookup(i, nil)
+	} else if !r.screen.rulesOut() {
+		l.count.noteMiss(key, spelt)
+		if w := r.counts.watch; w.active() {
+			w.seeMiss(l.table)
+		}
 	}
-	r.load(table, nil)
+	loadKept(l.values, l.stored, nil)
 	return false
 }
 
@@ -247,7 +284,10 @@ func (e *evaluator) evaluateSelect(m *Message) verdict {
 		return skipped
 	}
 	what := e.judgeRow(m)
-	e.sql.counts.watch.seeMessage(0, e.values, what != unmatched)
+	passed := what != unmatched
+	if c := e.sql.reader.counts; !c.run.takes(c.shape, passed) && e.sql.counts.watch.active() {
+		e.sql.counts.watch.seeMessage(0, e.values, c.shape, passed, e.sql.screen)
+	}
 	return what
 }
 

@@ -10,10 +10,13 @@ func (r *rules) deletes(m *Message) bool { return m.Tombstone && !r.former() }
 
 // passTombstone gives the deletion of the row that m's key has had.
 func (o *queryOperator) passTombstone(m *Message, emit func(Row)) {
+	if !m.HasKey {
+		return
+	}
 	var key []byte
 	if o.sql != nil {
 		key = o.sql.deletedKey(m, &o.key)
-	} else if m.HasKey && o.admitsTombstone(m) {
+	} else if o.admitsTombstone(m) {
 		key = m.Key
 	}
 	if key != nil {
@@ -24,9 +27,9 @@ func (o *queryOperator) passTombstone(m *Message, emit func(Row)) {
 // admitsTombstone applies the conditions on the key and the headers. Nobody knows what the others said of its row.
 func (e *evaluator) admitsTombstone(m *Message) bool {
 	e.matcher.message = m
+	needsValue := func(c *condition) bool { return c.part == partField || c.part == partValue }
 	for i := range e.q.filter {
-		c := &e.q.filter[i]
-		if c.op > opNot && (c.part == partKey || c.part == partHeader) && !e.matcher.all(e.q.filter[i:i+1], nil) {
+		if c := &e.q.filter[i]; !c.has(needsValue) && !e.matcher.holds(c, nil) {
 			return false
 		}
 	}
@@ -50,24 +53,21 @@ func (r *selectRow) deletedKey(m *Message, buf *[]byte) []byte {
 
 // compileOwnConditions takes the parts of WHERE that a tombstone can meet.
 func (r *selectRow) compileOwnConditions() {
-	conditions := []*Expr{r.Where}
-	if r.Where != nil && r.Where.Op == "and" {
-		conditions = r.Where.Args
-	}
-	for _, e := range conditions {
-		if e != nil && !needsValue(e) {
+	for _, e := range termsOf(r.Where) {
+		if !e.reads(variesWithinKey) {
 			r.ownConditions = append(r.ownConditions, r.calc.test(e))
 		}
 	}
 }
 
-// needsValue reports whether e, which may be nil, reads something that a tombstone of the first table lacks.
-func needsValue(e *Expr) (needs bool) {
-	e.Walk(func(e *Expr) {
-		own := e.Table == 0 && ((e.Op == OpMeta && e.Name != MetaMessage) || e.KeyPath() != nil)
-		needs = needs || ((e.Op == OpField || e.Op == OpMeta) && !own)
-	})
-	return needs
+// variesWithinKey reports whether a tombstone may differ in a column from the message that it deletes.
+func variesWithinKey(leaf *Expr) bool {
+	isPlace := leaf.Op == OpMeta && (leaf.Name == MetaTopic || leaf.Name == MetaPartition)
+	return leaf.Table != 0 || (!isPlace && !isOfKey(leaf))
+}
+
+func isOfKey(leaf *Expr) bool {
+	return (leaf.Op == OpMeta && leaf.Name == MetaKey) || leaf.KeyPath() != nil
 }
 
 // keyColumn is the expression of the column _key, or nil.
@@ -79,7 +79,10 @@ func (s *Select) keyColumn() *Expr {
 }
 
 // KeysByValue reports whether a pipeline makes a row of each message, but cannot tell which one a tombstone deletes.
-func (s *Select) KeysByValue() bool { return !s.Grouped && s.Join == nil && needsValue(s.keyColumn()) }
+func (s *Select) KeysByValue() bool {
+	key := s.keyColumn()
+	return !s.Grouped && s.Join == nil && key != nil && (key.reads(variesWithinKey) || !key.reads(isOfKey))
+}
 
 // KeyPath is the path into the message's key that a leaf such as _key.id names, or nil.
 func (e *Expr) KeyPath() Path {

@@ -49,7 +49,6 @@ func (b *binder) checkKeyOptions(s *query.Source, options []option) {
 func (b *binder) lookupByFields(table int, on []*query.Expr) bool {
 	var fields []query.Column
 	var others []*query.Expr
-	var leaf *query.Expr
 	for _, e := range on {
 		field, value := b.comparedKeyField(table, e)
 		same := func(f query.Column) bool { return f.Name == field.KeyPath()[0] }
@@ -57,18 +56,12 @@ func (b *binder) lookupByFields(table int, on []*query.Expr) bool {
 			others = append(others, e)
 			continue
 		}
-		fields, leaf = append(fields, query.Column{Name: field.KeyPath()[0], Expr: value}), field
+		fields = append(fields, query.Column{Name: field.KeyPath()[0], Expr: value})
 	}
-	l := query.Lookup{KeyFields: fields, Left: b.syntax.tables[table].left}
-	switch len(fields) {
-	case 0:
+	if len(fields) == 0 {
 		return false
-	case 1: // the table has the row under the field's value, whatever its name is
-		isNull := &query.Expr{Op: "is null", Args: []*query.Expr{leaf}, Text: leaf.Text, At: leaf.At}
-		others = append(others, &query.Expr{Op: "not", Args: []*query.Expr{isNull}, Text: leaf.Text, At: leaf.At})
-		l.Key, l.KeyFields = fields[0].Expr, nil
 	}
-	l.On = allOf(others)
+	l := query.Lookup{KeyFields: fields, On: allOf(others), Left: b.syntax.tables[table].left}
 	b.plan.Lookups = append(b.plan.Lookups, l)
 	return true
 }
