@@ -439,12 +439,3 @@ func (r *Executor) Report() (Report, bool) {
 	report.Counts.Warnings = slices.Concat(report.Counts.Warnings, r.partWarning(), r.tombstoneWarning())
 	return report, true
 }
-
-// tombstoneWarning says that deletions do not reach a compacted output.
-func (r *Executor) tombstoneWarning() []string {
-	if !r.keysByValue || r.watch.Tombstones == 0 || !r.env.Engine.Compacted(r.pipe.Spec().Into) {
-		return nil
-	}
-	return []string{"tombstones delete no rows of its output, because its column _key needs a message's value; " +
-		"leave that column out, or make it of the message's key, as in _key.id AS _key"}
-}

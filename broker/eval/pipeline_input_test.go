@@ -1,11 +1,13 @@
 package eval
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
+	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
 )
@@ -76,6 +78,8 @@ func TestAPipelineKeepsKeysAndPassesDeletionsToACompactedTopic(t *testing.T) {
 		{statement(`SELECT * FROM l`), "out", key + "=row", ""},
 		{`"query":{"source":{"topic":"l"},"filter":[{"field":"v","op":"eq","value":1},
 			{"part":"key","op":"contains","value":"7"}]}`, "t", key + "=row " + key + "=null", ""},
+		{`"query":{"source":{"topic":"l"},"filter":[{"not":{"part":"key","op":"contains","value":"8"}}]}`,
+			"t", key + "=row " + key + "=null", ""},
 	} {
 		f := newTableStore(t)
 		spec := engine.PipelineSpec{Name: "p", Text: []byte("{" + c.text + "}")}
@@ -123,5 +127,65 @@ func TestLookupsDecodeKeysFromALoggedStepOn(t *testing.T) {
 	s.drain()
 	if !slices.Contains(s.rows, `{"pad":null,"v":21}`) || s.counts.Skipped != 1 {
 		t.Errorf("%.40q, with %d skipped", s.rows, s.counts.Skipped)
+	}
+}
+
+func TestABurstOfOtherEventsIsNoChangeInTheJSONForm(t *testing.T) {
+	f := newTableStore(t)
+	s := f.pipeline("p", `"query":{"source":{"topic":"l"},
+		"filter":[{"field":"v","op":"gt","value":80},{"field":"k","op":"eq","value":1}]}`, "l")
+	for _, line := range []string{`{"k":1,"v":1}`, `{"k":2}`, `{"k":1}`} {
+		f.produceTo("l", 0, slices.Repeat([]string{line}, 100)...)
+		if got := s.inputReport(); strings.Contains(got, "the field v") != (line == `{"k":1}`) {
+			t.Errorf("after %s: %s", line, got)
+		}
+	}
+}
+
+func TestALookupThatNeverMatchesIsReportedWithoutItsTable(t *testing.T) {
+	f := newTableStore(t)
+	f.put("\x00\x00\x00\x07", `{"v":1}`)
+	s := f.pipeline("p", statement(`SELECT t.v FROM l JOIN TABLE t ON t._key = id`), "l")
+	f.produceTo("l", 0, `{"id":7}`)
+	s.drain()
+	s.update(engine.PipelineUpdate{Paused: true})
+	s.restart()
+	if err := s.run().Err; !errors.Is(err, ErrPaused) {
+		t.Fatal(err)
+	}
+	if r, _ := s.Report(); fmt.Sprint(r.Counts.Changes) != "[the lookup in t has never matched]" {
+		t.Errorf("%q", r.Counts.Changes)
+	}
+}
+
+func TestAPipelineNamesKeyFormatsOnlyOnceEveryNodeKnowsThem(t *testing.T) {
+	f := newTableStore(t)
+	f.env.Upgraded = func() bool { return false }
+	for text, refused := range map[string]bool{
+		`SELECT l._key FROM l JOIN TABLE t ON t._key = id`:    false,
+		`SELECT _key.id FROM l`:                               true,
+		`SELECT v FROM l WITH (key_format = 'integer')`:       true,
+		`SELECT l.id FROM l JOIN TABLE t ON t._key.id = l.id`: true,
+	} {
+		_, err := NewPlan(&f.env, Definition{Into: "out", SQL: text}, nil)
+		if errors.Is(err, problem.NotUpgraded) != refused {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+func TestAChainPassesDeletionsToACompactedTopic(t *testing.T) {
+	for text, want := range map[string]string{
+		`SELECT v FROM out`: `["{\"v\":1}" ""]`,
+		`SELECT v, count(*) FROM out GROUP BY v, TUMBLE(_time, '1s')`: `["{\"v\":1}"]`,
+	} {
+		f := newTableStore(t)
+		first := f.stage("out", `SELECT v FROM l`, "l")
+		f.stage("t", text, "out")
+		f.send("l", "k", `{"v":1}`, "k", "")
+		first.drain()
+		if got := fmt.Sprintf("%q", first.rows); got != want {
+			t.Errorf("before %s: got %s, want %s", text, got, want)
+		}
 	}
 }

@@ -26,7 +26,7 @@ var (
 
 // takeRow adds a row to the step, unless it was written before or cannot be.
 func (r *Executor) takeRow(row query.Row) {
-	if row.Tombstone && !r.needsKeys { // it would delete nothing there
+	if row.Tombstone && !r.passesTombstones() {
 		return
 	}
 	r.emitted++

@@ -25,6 +25,7 @@ type draft struct {
 	emitted      int         // rows, with those that were dropped
 	withheld     uint64      // rows that may have been parts
 	needsKeys    bool        // the output is compacted
+	deletes      *bool       // see passesTombstones; nil until it is needed
 	unwritable   error       // why a row of the message at hand was dropped
 	pushing      *pipeCursor // of the message at hand; nil: time makes the rows
 	rowBytesLeft int         // bytes of rows that one message may still make

@@ -76,6 +76,11 @@ func NewPlan(env *Env, d Definition, checkSchema func(*engine.Schema) error) (*P
 			}
 		}
 	}
+	if p.statement != nil && !env.Upgraded() {
+		if program, err := p.statement.program(env.schemaByID); err == nil && program.NamesKeyFormats() {
+			return nil, problem.NotUpgraded
+		}
+	}
 	_, err := p.operator(env.schemaByID)
 	return p, err
 }
