@@ -60,8 +60,14 @@ func TestAPipelineReportsChangesOfItsInputByOneRule(t *testing.T) {
 		phases []phase
 	}{
 		"renamed, and back": {alert, []phase{
-			{100, good, ""}, {19, `{"w":1}`, ""}, {1, `{"w":1}`, gone}, {5080, `{}`, gone}, {99, good, gone},
-			{1, good, ""}, {900, good, ""}, {20, `{"v":null}`, gone},
+			{100, good, ""},
+			{19, `{"w":1}`, ""},
+			{1, `{"w":1}`, gone},
+			{5080, `{}`, gone},
+			{99, good, gone},
+			{1, good, ""},
+			{900, good, ""},
+			{20, `{"v":null}`, gone},
 		}},
 		"across two hundreds": {alert, []phase{{190, good, ""}, {29, `{}`, ""}, {1, `{}`, gone}}},
 		"by one producer of 4": {alert, []phase{
@@ -87,12 +93,17 @@ func TestAPipelineReportsChangesOfItsInputByOneRule(t *testing.T) {
 		}},
 		"in a join, among bursts": {`SELECT a.v FROM t a JOIN t b ON a.v = b.v AND a.k = 1
 			AND b.ts BETWEEN a.ts AND a.ts + INTERVAL '1s'`, []phase{
-			{200, `{"k":1,"v":1,"ts":1}`, ""}, {200, `{"k":2}`, ""},
+			{200, `{"k":1,"v":1,"ts":1}`, ""},
+			{200, `{"k":2}`, ""},
 			{20, `{"k":1,"ts":1}`, "the field a.v was a number, and is now missing or null"},
 		}},
 		"on a slow topic": {alert, []phase{
-			{20, good, ""}, {19, `{"w":1}`, ""}, {1, `{"w":1}`, gone}, {500, `{}`, gone},
-			{1, good, ""}, {500, `{}`, ""},
+			{20, good, ""},
+			{19, `{"w":1}`, ""},
+			{1, `{"w":1}`, gone},
+			{500, `{}`, gone},
+			{1, good, ""},
+			{500, `{}`, ""},
 		}},
 		"at the end of the first hundred": {"SELECT v FROM t", []phase{
 			{90, good, ""}, {19, `{}`, ""}, {1, `{}`, gone}, {2000, `{}`, gone},
@@ -115,7 +126,8 @@ func TestAPipelineReportsChangesOfItsInputByOneRule(t *testing.T) {
 			{19, `{"v":2}`, ""},
 			{1, `{"v":3}`, "the lookup in l has never matched: the table has keys such as '1', " +
 				"and it has looked for '3'"},
-			{1, good, ""}, {500, `{"v":2}`, ""},
+			{1, good, ""},
+			{500, `{"v":2}`, ""},
 		}},
 		"a lookup that cannot match": {"SELECT l.name FROM t JOIN TABLE l ON l._key.id = v", []phase{
 			{1, good, `the lookup in l has never matched: the table has keys such as '1', and it has looked for ` +

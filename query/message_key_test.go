@@ -180,8 +180,10 @@ func TestALookupCountsItsMissesAndSaysIfItNeverMatches(t *testing.T) {
 	}{
 		{nil, []string{`"missed":{"l":3}`, `} []`}},
 		{[]string{`2`, `{}`}, []string{`"missed":{"l":2}`, `} []`}},
-		{[]string{`{"id":2}`, `{}`, wrapped7, `{}`, wrapped7, ``, `{"id":2}`, ``},
-			[]string{`"missed":{"l":3}`, `} []`}},
+		{
+			[]string{`{"id":2}`, `{}`, wrapped7, `{}`, wrapped7, ``, `{"id":2}`, ``},
+			[]string{`"missed":{"l":3}`, `} []`},
+		},
 		{[]string{`c-1`, `{}`}, []string{`"missed":{"l":3}`, never + "'c-1', and it has looked for '1'"}},
 		{[]string{long7, `{}`}, []string{"error: " + never + "the bytes 0000000000000007", "key_format = 'integer'"}},
 		{[]string{`{"a":1,"b":2}`, `{}`}, []string{"error: " + never + `'{"a":1,"b":2}'`, "l._key.a"}},

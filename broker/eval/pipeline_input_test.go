@@ -78,8 +78,10 @@ func TestAPipelineKeepsKeysAndPassesDeletionsToACompactedTopic(t *testing.T) {
 		{statement(`SELECT * FROM l`), "out", key + "=row", ""},
 		{`"query":{"source":{"topic":"l"},"filter":[{"field":"v","op":"eq","value":1},
 			{"part":"key","op":"contains","value":"7"}]}`, "t", key + "=row " + key + "=null", ""},
-		{`"query":{"source":{"topic":"l"},"filter":[{"not":{"part":"key","op":"contains","value":"8"}}]}`,
-			"t", key + "=row " + key + "=null", ""},
+		{
+			`"query":{"source":{"topic":"l"},"filter":[{"not":{"part":"key","op":"contains","value":"8"}}]}`,
+			"t", key + "=row " + key + "=null", "",
+		},
 	} {
 		f := newTableStore(t)
 		spec := engine.PipelineSpec{Name: "p", Text: []byte("{" + c.text + "}")}

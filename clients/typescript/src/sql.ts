@@ -110,7 +110,15 @@ function checkParam(param: unknown, what: string): void {
 
 function toResult<Row>(wire: WireResult<Row>): SQLResult<Row> {
   const { columns = [], rows = [], warnings = [], truncated_by: truncatedBy, name: pipeline } = wire;
-  const { scanned = 0, matched = 0, skipped = 0, missing = {}, unusable = {}, missed = {}, tombstones = 0 } = wire.stats ?? {};
+  const {
+    scanned = 0,
+    matched = 0,
+    skipped = 0,
+    missing = {},
+    unusable = {},
+    missed = {},
+    tombstones = 0,
+  } = wire.stats ?? {};
   const stats = { scanned, matched, skipped, missing, unusable, missed, tombstones };
   if (wire.deleted_topics) warnings.push(`topics were deleted during the query: ${wire.deleted_topics.join(", ")}`);
   return { columns, rows, stats, warnings, truncatedBy, pipeline };
