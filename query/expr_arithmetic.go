@@ -43,8 +43,8 @@ func arithmetic(op byte) *function {
 				case x.kind == Time && y.isNumber() && (v.isText() || numberIsLength):
 					u.refuseFor(culprit(e), w, "has no unit: a time is moved by an interval, such as INTERVAL '1 day'")
 					return c.refuse(culprit(e))
-				case takes == "ww" && x.isNumber() && !c.takesTime(u, e.Args[0], v, y.kind == Time && y.isDated()),
-					takes == "ww" && y.isNumber() && !c.takesTime(u, e.Args[1], w, x.kind == Time && x.isDated()):
+				case takes == "ww" && x.isNumber() && !c.takesTime(u, e.Args[0], v, y.isDated()),
+					takes == "ww" && y.isNumber() && !c.takesTime(u, e.Args[1], w, x.isDated()):
 					return &nullResult
 				}
 				result = calculateTimes(op, x, y)

@@ -39,6 +39,11 @@ func (o *comparand) beside(v, other *Value) *Value {
 	return v
 }
 
+// differsFrom reports whether o is a marker that stands where v is absent.
+func (o *comparand) differsFrom(v *Value) bool {
+	return o.isMarker && (v.isNumber() || v.kind == Time || (v.kind == Bool && o.quoted.kind != Bool))
+}
+
 // asTime reads v, a text that is the value of o.
 func (o *comparand) asTime(v *Value) (Value, bool) {
 	if o.constant {
@@ -50,7 +55,7 @@ func (o *comparand) asTime(v *Value) (Value, bool) {
 // compare orders the values of two operands, which are not NULL; ok is false if their types do not fit. Unless ordered,
 // it is only asked whether they are equal.
 func (c *calculator) compare(a *comparand, v *Value, b *comparand, w *Value, ordered bool) (order int, ok bool) {
-	if !ordered && ((b.isMarker && v.isNumber()) || (a.isMarker && w.isNumber())) && !c.rules.former() {
+	if !ordered && (b.differsFrom(v) || a.differsFrom(w)) && !c.rules.former() {
 		return 1, true
 	}
 	v, w = a.beside(v, w), b.beside(w, v)
@@ -124,8 +129,9 @@ func comparison(less, equal, greater truth) *function {
 			a, b = b, a
 			results = [3]truth{greater, equal, less}
 		}
-		if t, ok := b.expr.Value.toTime(); ok && b.at.isNumber() && alwaysTime(a.expr) {
-			b.quoted = t // CheckComparedNumber has seen it, or the pipeline is older than that
+		isText := b.expr.Value.kind == String && !a.expr.IsLeaf() // beside date(), whose result is text
+		if t, ok := constantNumber(b.expr).toTime(); ok && alwaysTime(a.expr) && !isText {
+			b.quoted = t // CheckTimeConstants has seen it, or the pipeline is older than that
 		}
 		return c.compareOperands(a, b, results, e)
 	}

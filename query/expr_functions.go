@@ -130,7 +130,7 @@ func init() {
 		"time_bucket":  {takes: "dt|w", eval: evalTimeBucket},
 		"epoch":        {takes: "w", eval: evalEpoch},
 		"epoch_ms":     {takes: "w", eval: evalEpochMs},
-		"to_timestamp": {takes: "n", eval: evalToTimestamp},
+		"to_timestamp": {takes: "n", compile: compileToTimestamp},
 		"strftime":     {takes: "ts", prepare: prepareStrftime},
 		"strptime":     {takes: "ss", prepare: prepareStrptime},
 
@@ -184,6 +184,8 @@ func (c *calculator) call(e *Expr) func() *Value {
 	if e.Tries || e.Op == "try_strptime" {
 		u = new(use)
 	}
+	u.doubtsDays = e.Op == "cast"
+	isDiff := f == functions["date_diff"]
 	args := make([]Value, len(operands))
 	var result Value
 	return func() *Value {
@@ -195,7 +197,8 @@ func (c *calculator) call(e *Expr) func() *Value {
 				return &nullResult
 			case !c.spend(len(v.text)):
 				return c.refuse(e)
-			case times>>i&1 == 1 && v.isNumber() && !c.takesTime(u, e.Args[i], v, dated):
+			case times>>i&1 == 1 && v.isNumber() &&
+				!c.takesTime(u, e.Args[i], v, dated || (isDiff && c.isBesideDate(v, operands, i))):
 				u.values++
 				return &nullResult
 			case v.kind > Null && !convertArgument(v, types[i]):
@@ -220,7 +223,7 @@ func (u *use) noteFailure(e *Expr, args []Value, toTime bool) {
 	v := &args[0]
 	switch {
 	case e.Op == "strptime":
-		u.refuseFor(e, v, "does not have the format "+shownConstant(e.Args[1]))
+		u.refuseFor(e, v, "does not have the format "+shownConstant(e.Args[1])+": try_strptime takes it for NULL")
 	case e.Op != "cast":
 	case toTime:
 		first := u.reason

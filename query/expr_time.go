@@ -189,7 +189,29 @@ func prepareMakeDate(e *Expr) (evalFunc, error) {
 	}, nil
 }
 
-func evalToTimestamp(_ *calculator, args []Value) Value { return fromMicros(Time, args[0].Float()*1e6) }
+func compileToTimestamp(c *calculator, e *Expr) func() *Value {
+	seconds, u := c.argument(e.Args[0], 'n'), c.uses.useOf(e, 0)
+	var result Value
+	return func() *Value {
+		v := seconds.get()
+		if v.kind <= Null {
+			return &nullResult
+		}
+		u.values++
+		switch {
+		case !c.spend(len(v.text)):
+			return c.refuse(e)
+		case !v.isNumber():
+			return c.reject(u, e.Args[0], v, 'n')
+		case !c.checkSeconds(u, e.Args[0], v):
+			return &nullResult
+		}
+		if result = fromMicros(Time, v.Float()*1e6); result.kind == Missing {
+			return c.refuse(e)
+		}
+		return &result
+	}
+}
 
 func evalDateAdd(_ *calculator, args []Value) Value { return calculateTimes('+', args[0], args[1]) }
 

@@ -148,6 +148,23 @@ func TestTodaysRulesOutliveSavesAndReplacements(t *testing.T) {
 	}
 }
 
+func TestAStoredPipelineKeepsItsTimesInQuotes(t *testing.T) {
+	op := storedOperator(t, "SELECT count(_time > '1710057600') AS x"+bySecond)
+	query.AsWindowed(op).Upgrade()
+	if _, rows := replay(t, op, false, unchanged); rows != `{"x":3}` {
+		t.Error(rows)
+	}
+}
+
+func TestNumbersOfTheLastReleaseStayTimesInAReplay(t *testing.T) {
+	_, rows := replay(t, storedOperator(t, "SELECT count(to_timestamp(s * 1000)) AS a, "+
+		"count(ms + 19792 + INTERVAL '1 day') AS b, count(date_diff('hour', ms + 19792, DATE '2024-03-10')) AS c, "+
+		"count(year(ms + 20240310080000)) AS d, count_if(date(ms) > '1969') AS e"+bySecond), false, unchanged)
+	if rows != `{"a":2,"b":3,"c":3,"d":3,"e":3}` {
+		t.Error(rows)
+	}
+}
+
 func TestANumberReplacesTheTextThatAnOldStateHasAsItsMaximum(t *testing.T) {
 	pushed := 0
 	_, rows := replay(t, storedOperator(t, changedRules[0].definition), false, func(op query.Operator) query.Operator {

@@ -160,7 +160,8 @@ func newColumnCounts(l *tableLayout) *columnCounts {
 	c := &columnCounts{table: l.topic}
 	for i, column := range l.columns {
 		path := strings.Join(l.fields.paths[column.place], ".")
-		c.columns = append(c.columns, columnCount{named: column, path: path, leaf: l.leaves[i]})
+		asTime := use{doubtsDays: slices.Contains(l.fields.times, column.place)}
+		c.columns = append(c.columns, columnCount{named: column, path: path, leaf: l.leaves[i], asTime: asTime})
 	}
 	return c
 }
@@ -175,6 +176,9 @@ func (c *columnCounts) note(values []Value, d Decoder) {
 		shape = addKind(shape, v.kind)
 		switch {
 		case v.kind > Null:
+			if column.asTime.doubtsDays {
+				column.asTime.doubt(column.leaf, v)
+			}
 		case v.kind == Missing:
 			column.missing++
 		case v.variant == notATime:

@@ -8,7 +8,7 @@ import (
 
 const (
 	// Values that lack only a conversion are real data, and a result without them is wrong. They pass as odd ones while
-	// they are at most so many, or one in so many.
+	// they are at most so many and not most of all, or one in so many.
 	oddValuesMax = 10
 
 	exampleBytesMax = 60
@@ -20,6 +20,8 @@ type use struct {
 	refused     int
 	convertible int // of those, the ones that lack only a conversion
 	doubtful    int // numbers that were taken for relative times, but look like dates
+
+	doubtsDays bool // it makes times of a field, which relative ones have little need of
 
 	blamed *Expr
 	reason string // with an example and what to write
@@ -47,11 +49,17 @@ func (u *use) refuseFor(blamed *Expr, v *Value, why string) {
 
 // doubt is given the values that were taken for times.
 func (u *use) doubt(blamed *Expr, v *Value) {
-	if v.kind != Int || v.isPlainlyMs() || formOf(v) != inDigits {
+	ms := v.Int()
+	if v.kind == Time && v.bits <= year2100/secondsPerDay/1000 { // of one of time_fields
+		ms = ms*1000 + int64(v.nanos/1e6)
+	} else if v.kind != Int || v.isPlainlyMs() {
+		return
+	}
+	if form := formOf(new(IntValue(ms))); form != inDigits && (form != inDays || !u.doubtsDays) {
 		return
 	}
 	if u.blamed == nil {
-		u.blamed, u.reason = blamed, explain(blamed, v, 't')
+		u.blamed, u.reason = blamed, explain(blamed, new(IntValue(ms)), 't')
 	}
 	u.doubtful++
 }
@@ -83,12 +91,16 @@ func (u *use) check() error {
 	return nil
 }
 
-func areMany(n, all int) bool { return n > oddValuesMax && n > all/oddValuesMax }
+func areMany(n, all int) bool { return n > all/2 || (n > oddValuesMax && n > all/oddValuesMax) }
 
 func lacksConversion(v *Value, want byte) bool {
 	switch want {
 	case 't':
-		return v.isNumber() || (v.kind == String && hasDigit(v.text))
+		if v.isNumber() {
+			_, inRange := instantOf(*v)
+			return inRange || formOf(v) != inMilliseconds
+		}
+		return v.kind == String && hasDigit(v.text)
 	case 'n', 'i', 'q', 'w':
 		return v.kind == String && numeral(v.text)
 	}

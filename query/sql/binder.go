@@ -248,7 +248,7 @@ func (b *binder) apply(n *node, op string, args ...*query.Expr) *query.Expr {
 	if b.err != nil {
 		return b.null(n.at)
 	}
-	b.outdatedIf(query.CheckComparedNumber(e))
+	b.outdatedIf(query.CheckTimeConstants(e))
 	bytes := 0
 	for _, arg := range args {
 		if !isConstant(arg) {
