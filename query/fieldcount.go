@@ -15,10 +15,12 @@ type fieldCount struct {
 	named
 	expr     *Expr       // its name, for errors
 	compared bool        // by the filter
+	ordered  bool        // by one of its conditions
 	summed   bool        // by sum or avg
 	ranks    *rankCounts // of min and max; may be nil
 	operands mix         // that the filter compares it with
 	bounds   mix         // those of them that it must be above or below
+	markers  int         // texts such as "n/a" that it is tested for, which are not among the operands
 	timed    bool        // an operand is a time in quotes
 	notTime  *constant   // an operand that would be misread beside a time; may be nil
 	declared bool        // it is the ts_field, or one of time_fields
@@ -62,6 +64,7 @@ func newFieldCounts(f *fieldSet, filter []condition, measures []measure) FieldCo
 	for i, field := range f.names {
 		counts[i].named, counts[i].expr = field, &Expr{Op: OpField, Text: field.name}
 		counts[i].declared = slices.Contains(f.times, field.place)
+		counts[i].asTime.doubtsDays = counts[i].declared
 	}
 	for _, m := range measures {
 		switch m.op {
@@ -94,17 +97,19 @@ func (counts FieldCounts) noteOperands(filter []condition) {
 		}
 		field := counts.at(c.place)
 		field.compared, field.declared = true, field.declared || c.isTime
+		field.ordered = field.ordered || c.op.isOrdered()
 		for _, w := range append([]constant{c.value}, c.items...) {
 			isText := w.value.kind == String && c.op != opContains
 			field.timed = field.timed || (isText && w.isTime)
 			field.dated = field.dated || (isText && w.isTime && w.instant.ms >= year2000*1000)
-			if w.inOtherUnit || (isText && !w.isTime && (c.op.isOrdered() || hasDigit(w.value.text))) {
+			if w.inOtherUnit || (isText && !w.isTime && (c.op.isOrdered() || mayMeanTime(w.value.text))) {
 				field.notTime = &w
 			}
 			if c.isTime && w.isTime { // a time may be written either way
 				continue
 			}
-			if isText && c.op == opNe && !hasDigit(w.value.text) { // no number is "n/a"
+			if isText && !c.op.isOrdered() && !hasDigit(w.value.text) { // no number is "n/a"
+				field.markers++
 				continue
 			}
 			field.operands.add(&w.value)
@@ -161,11 +166,11 @@ func (c *fieldCount) fits(v *Value, matched bool) bool {
 		c.asTime.noteTime(c.expr, v, ok)
 	case c.windowed, c.declared:
 		c.asTime.values++
+		c.asTime.doubt(c.expr, v)
 	}
 	fits := !c.compared || c.fitsFilter(v)
 	if matched && c.ranks != nil {
 		c.ranks.note(v)
-		fits = fits && (v.kind != String || !numeral(v.text)) // "9" is above "10"
 	}
 	if matched && c.summed {
 		c.measured.values++
@@ -216,7 +221,7 @@ func (counts FieldCounts) check() error {
 // miscompares reports whether v meets only the other type. Beside a bound, a test for a marker like "n/a" is no excuse.
 func (c *fieldCount) miscompares(v *Value) bool {
 	if v.kind == String {
-		return c.operands.onlyNumbers() || (c.bounds.onlyNumbers() && numeral(v.text))
+		return (c.operands.onlyNumbers() && c.markers == 0) || (c.bounds.onlyNumbers() && numeral(v.text))
 	}
 	return (c.operands.onlyStrings() || c.bounds.onlyStrings()) && v.isNumber()
 }
@@ -227,7 +232,7 @@ func (c *fieldCount) mistimed(v *Value) bool {
 	if v.kind != String {
 		return c.declared && (*rules)(nil).misreads(v, c.dated)
 	}
-	return classOf(v) != timeClass && hasDigit(v.text)
+	return classOf(v) != timeClass && (mayMeanTime(v.text) || (c.ordered && hasDigit(v.text)))
 }
 
 // misreadsOperand reports whether v is a time, which notTime is not.
@@ -282,7 +287,11 @@ func (c fieldCount) unusableValues() int {
 	if c.ranks == nil {
 		return c.unusable
 	}
-	return max(c.unusable, c.ranks.outranked) // a sum may have counted the same ones
+	n := max(c.unusable, c.ranks.outranked) // a sum may have counted the same ones
+	if c.ranks.misordered {
+		return max(n, c.ranks.numerals)
+	}
+	return n
 }
 
 // unusable is by name, and nil if there were no such values.

@@ -42,14 +42,34 @@ func (s *selectUses) useOf(e *Expr, role byte) *use {
 func (s *selectUses) ranksOf(p *Program, e *Expr) *rankCounts {
 	c := s.ranks[e]
 	if c == nil {
-		isField := e.Op == OpField || (e.Op == OpGroup && p.Groups[e.Index].Expr.Op == OpField)
-		c = (&rankCounts{expr: e, isField: isField})
+		c = &rankCounts{expr: e, isField: p.passesField(e)}
 		if s.ranks == nil {
 			s.ranks = map[*Expr]*rankCounts{}
 		}
 		s.ranks[e], s.rankList = c, append(s.rankList, c)
 	}
 	return c
+}
+
+// passesField reports whether a value of e may be that of a field, unchanged.
+func (p *Program) passesField(e *Expr) bool {
+	switch e.Op {
+	case OpGroup:
+		return p.passesField(p.Groups[e.Index].Expr)
+	case OpAggregate:
+		return p.query.measures[e.Index].op.sign() != 0 && p.passesField(p.Aggregates[e.Index].Args[0])
+	case "case", "if":
+		for i, arg := range e.Args {
+			if (i%2 == 1 || i == len(e.Args)-1) && p.passesField(arg) {
+				return true
+			}
+		}
+	case "coalesce", "ifnull", "greatest", "least":
+		return slices.ContainsFunc(e.Args, p.passesField)
+	case "nullif":
+		return p.passesField(e.Args[0])
+	}
+	return e.Op == OpField
 }
 
 // usesBytes is about what they hold.

@@ -208,8 +208,10 @@ const (
 )
 
 var otherDate = sync.OnceValue(func() *regexp.Regexp {
+	const day, year = `(?:[0-2]?\d|3[01])`, `(?:19\d\d|20\d\d|0001|9999)`
 	return regexp.MustCompile(`(?i)^(?:` +
-		`\d\d?/\d\d?/\d\d(?:\d\d)?|\d\d?-\d\d?-\d{4}|\d\d?\.\d\d?\.\d{4}|\d{4}[-/](?:\d[-/]\d\d?|\d\d[-/]\d)|` +
+		day + `/` + day + `/(?:\d\d|` + year + `)|` + day + `(?:-` + day + `-|\.` + day + `\.)` + year + `|` +
+		year + `[-/](?:\d[-/]` + day + `|[01]\d[-/]\d)|\d\d?:\d\d(?::\d\d)? ?[ap]m|` +
 		`(?:(?:` + weekdayNames + `)[a-z]*,? )?` +
 		`(?:\d\d?[-/ ](?:` + monthNames + `)[a-z]*[-/ ]\d\d(?:\d\d)?|` +
 		`(?:` + monthNames + `)[a-z]*\.? +\d\d?,? [\d:]{4,8})` +
@@ -217,36 +219,51 @@ var otherDate = sync.OnceValue(func() *regexp.Regexp {
 })
 
 // isOtherDate reports whether text is a date in a spelling whose bytes are not in the order of time, such as
-// 15/03/2024 or Mar 15, 2024.
+// 15/03/2024 or Mar 15, 2024, or a time of day such as 9:55 AM.
 func isOtherDate(text []byte) bool {
 	if len(text) < len("1/1/24") || len(text) > timeBytesMax {
 		return false
 	}
 	if text[0]-'0' <= 9 { // most text is ruled out without the regular expression
 		n := (&timeReader{left: text}).digits()
-		return n <= 4 && strings.IndexByte("/-. ", text[n]) >= 0 && otherDate().Match(text)
+		return n <= 4 && (strings.IndexByte("/-. ", text[n]) >= 0 || (text[n] == ':' && text[len(text)-1]|0x20 == 'm')) &&
+			otherDate().Match(text)
+	}
+	return text[len(text)-1] < 'a' && beginsLikeMonthOrDay(text) && otherDate().Match(text)
+}
+
+func beginsLikeMonthOrDay(text []byte) bool {
+	if len(text) < 3 {
+		return false
 	}
 	first := [...]byte{text[0] | 0x20, text[1] | 0x20, text[2] | 0x20}
-	return text[len(text)-1] < 'a' && strings.Contains(monthNames+"|"+weekdayNames, string(first[:])) &&
-		otherDate().Match(text)
+	return strings.Contains(monthNames+"|"+weekdayNames, string(first[:]))
+}
+
+// mayMeanTime tells text that may be a time in some spelling from a word such as "v2", which just differs from each.
+func mayMeanTime(text []byte) bool {
+	word, _, _ := bytes.Cut(text[:min(len(text), timeBytesMax)], []byte(" "))
+	return hasDigit(text) &&
+		(len(bytes.Trim(word, "0123456789-/.:,+TZ")) == 0 || beginsLikeMonthOrDay(text) || isOtherDate(text))
 }
 
 // orderSpellings compares two texts that are not both times, for `<` and the like if ordered, and else for `=`. isTime
 // says that one of them is. ok is false where their bytes would give a wrong answer.
 func orderSpellings(a, b []byte, isTime, ordered bool) (order int, ok bool) {
 	if isTime {
-		return 1, !ordered && !(hasDigit(a) && hasDigit(b))
+		return 1, !ordered && !(mayMeanTime(a) && mayMeanTime(b))
 	}
 	if s, ok := parseClock(a); ok {
 		if t, ok := parseClock(b); ok {
 			return cmp.Compare(s, t), true
 		}
 	}
-	return bytes.Compare(a, b), !ordered || !isOtherDate(b) || !isOtherDate(a)
+	return orderWords(a, b), !ordered || !isOtherDate(b) || !isOtherDate(a)
 }
 
 // isPlainText reports whether text is compared by its bytes with all that is no time.
 func isPlainText(text []byte) bool {
-	_, isClock := parseClock(text)
-	return !isClock && !isOtherDate(text)
+	n := (&timeReader{left: text}).digits()
+	likeClock := n > 0 && n <= 2 && n < len(text) && text[n] == ':' // also a duration such as 25:00
+	return !likeClock && !isOtherDate(text)
 }

@@ -181,6 +181,7 @@ type rankCounts struct {
 
 	// Of the texts:
 	numerals, withDigits, otherDates int
+	empty                            int // which is how CSV and forms leave a field out
 	numeral, withDigit, otherDate    Value
 	wholeDigits                      int  // of the first numeral
 	misordered                       bool // numerals differ in that, or have a sign
@@ -228,9 +229,14 @@ func (c *rankCounts) noteText(v *Value) {
 	switch {
 	case len(v.text) > timeBytesMax:
 		return
-	case len(v.text) > 0 && v.text[0] <= '9' && numeral(v.text):
+	case len(v.text) == 0:
+		c.empty++
+	case v.text[0] <= '9' && numeral(v.text):
 		noteExample(&c.numerals, &c.numeral, v)
 		digits := (&timeReader{left: v.text}).digits()
+		if v.text[0] == '+' || (v.text[0] == '0' && digits > 1) { // a phone number or a code
+			break
+		}
 		c.wholeDigits = cmp.Or(c.wholeDigits, digits)
 		c.misordered = c.misordered || digits != c.wholeDigits || digits == 0
 	case isOtherDate(v.text):
@@ -274,19 +280,20 @@ func (c *rankCounts) classes() (top, next rankClass) {
 // check returns an *ExprError if the ranks are wrong for more than a few odd values.
 func (c *rankCounts) check() error {
 	name, all := c.expr.Text, c.outranked+c.leading
+	others := c.outranked - c.empty
 	if c.outranked == 0 {
 		return c.checkSpelling()
 	}
 	switch reason, convertible := c.reason(); {
-	case areMany(convertible, all):
-		return exprError(c.expr, "%d of %d values of %s are unusable: %s", c.outranked, all, name, reason)
-	case c.outranked > oddValuesMax && c.leading < all/oddValuesMax: // it is the highest class that is odd
+	case others > oddValuesMax && c.leading < (others+c.leading)/oddValuesMax: // it is the highest class that is odd
 		asText := "CAST(" + name + " AS VARCHAR)"
 		if c.top == timeClass { // which would still be times
 			asText = "'_' || " + name
 		}
 		return exprError(c.expr, "%d of %d values of %s are unusable: %s; write %s to rank them all as text, "+
 			"or TRY_CAST to leave the others out", c.outranked, all, name, reason, asText)
+	case areMany(convertible, all-c.empty):
+		return exprError(c.expr, "%d of %d values of %s are unusable: %s", c.outranked, all, name, reason)
 	}
 	return c.checkSpelling()
 }
@@ -294,7 +301,7 @@ func (c *rankCounts) check() error {
 // checkSpelling finds a field of dates or numbers in text whose bytes have another order.
 func (c *rankCounts) checkSpelling() error {
 	top, _ := c.classes()
-	switch half := c.all[textClass] / 2; {
+	switch half := (c.all[textClass] - c.empty) / 2; {
 	case !c.isField || top != textClass:
 	case c.otherDates > half:
 		return exprError(c.expr, "%s would be ranked by its bytes: %s", c.expr.Text, explain(c.expr, &c.otherDate, 't'))

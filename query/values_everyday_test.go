@@ -1,0 +1,103 @@
+package query_test
+
+import (
+	"testing"
+
+	"ayder/query/sql"
+)
+
+func TestQuotedNumbersAreNotRankedBehindAnExpression(t *testing.T) {
+	const prices, refused = `"9.5";"10.5"`, "error: …has numbers in quotes…"
+	checkOutcomes(t, []valueCase{
+		{"SELECT max(v) FILTER (WHERE id >= 0) FROM t", prices, refused},
+		{"SELECT max(coalesce(v, '0')) FROM t", prices, refused},
+		{"SELECT id FROM t ORDER BY nullif(v, '')", `"15/03/2024"`, "error: …ranked by its bytes…"},
+		{"SELECT arg_max(v, _time) AS last FROM t GROUP BY id ORDER BY last DESC", prices, refused},
+		{"SELECT id FROM t ORDER BY CASE WHEN v = 'x' THEN '9' ELSE '10' END", `"x";"y"`, `{"id":1}{"id":0}|`},
+		{"SELECT max(v::VARCHAR) FILTER (WHERE id >= 0) AS v FROM t", prices, `{"v":"9.5"}|`},
+	})
+}
+
+func TestMostValuesOfASmallTopicAreNotOddOnes(t *testing.T) {
+	checkOutcomes(t, []valueCase{
+		{"SELECT sum(v) FROM t", `"9.5";"10.5";0`, "error: 2 of 3 values of v are unusable…"},
+		{"SELECT max(v) FROM t", `"9.5";"10.5";0`, "error: 2 of 3 values of v are unusable…"},
+		{"SELECT id FROM t WHERE v > now()", "1710057600;1710057601;0", "error: 2 of 3 values…"},
+	})
+}
+
+func TestEverydayTextIsNotRefused(t *testing.T) {
+	const versions = `"2020-08-27";"2024-09-30.acacia";"note 1"`
+	checkOutcomes(t, []valueCase{
+		{"SELECT id FROM t WHERE v <> '2020-08-27'", versions, `{"id":1}{"id":2}|`},
+		{"SELECT id FROM t WHERE v <> 'note 1'", versions, `{"id":0}{"id":1}|`},
+		{"SELECT id FROM t WHERE v NOT IN ('2024-09-30.acacia', 'v2')", versions, `{"id":0}{"id":2}|`},
+		{"SELECT id FROM t WHERE v = 'March 10th, 2024'", `"2024-03-10"`, "error: …is not a time…"},
+		{"SELECT id FROM t WHERE v = '2024-03-10 8am'", `"2024-03-10"`, "error: …is not a time…"},
+		{`"filter":[{"field":"v","op":"ne","value":"2020-08-27"}]`, versions, `"rows":[{"id":1…{"id":2…"fields":{"v":3}`},
+		{`"filter":[{"field":"v","op":"in","value":["v2"]}]`, `"2020-08-27"`, `"rows":[],…"fields":{"v":1}`},
+
+		{`SELECT id FROM t WITH (time_fields = '["v"]') WHERE v <> ''`, `"2024-03-10"`, `{"id":0}|`},
+		{"SELECT id FROM t WHERE v <> ''", `true;""`, `{"id":0}|`},
+		{"SELECT id FROM t WHERE v = 'yes'", `true;false`, `{"id":0}|`},
+		{`"filter":[{"field":"v","op":"eq","value":"N/A"}]`, "7", `"rows":[],…"fields":{"v":1}`},
+
+		{"SELECT max(v) AS v FROM t", repeated(`""`, 30) + "5", `{"v":5}|…in 30 rows…`},
+		{"SELECT max(v) AS v FROM t", repeated(`""`, 30) + `"2024-03-10"`, `{"v":"2024-03-10"}|…in 30 rows…`},
+		{"SELECT max(v) AS v FROM t", `"+4915112345";"+1555123"`, `{"v":"+4915112345"}|`},
+		{"SELECT max(v) AS v FROM t", `"0301234";"089123456"`, `{"v":"089123456"}|`},
+		{"SELECT max(v) AS v FROM t", `"12-34-5678";"10-01-0042"`, `{"v":"12-34-5678"}|`},
+		{"SELECT max(v) FROM t", repeated(`"note 1"`, 30) + `"2024-03-10"`, "error: …'_' || v to rank them all…"},
+		{`"aggregate":{"measures":[{"op":"max","field":"v"}]}`, `"10115";"94107"`, `…"94107"}],"fields":{"v":2}`},
+
+		{"SELECT id FROM t WHERE v > '25:00'", `"8:00";"26:30"`, `{"id":1}|`},
+		{`"filter":[{"field":"v","op":"gt","value":"25:00"}]`, `"8:00"`, `"rows":[],…`},
+	})
+}
+
+func TestOtherWaysToATimeDoNotMisreadIt(t *testing.T) {
+	const (
+		days   = "19792;19793"
+		asDays = "error: …make_date(…"
+	)
+	checkOutcomes(t, []valueCase{
+		{"SELECT id FROM t WHERE v + INTERVAL '30 days' < now()", days, asDays},
+		{"SELECT date_add(v, INTERVAL '1 day') FROM t", days, asDays},
+		{"SELECT date_diff('hour', v, _time) FROM t", days, asDays},
+		{"SELECT strftime(v, '%m-%d') FROM t", days, asDays},
+		{"SELECT v::TIMESTAMP FROM t", days, asDays},
+		{`SELECT id FROM t WITH (time_fields = '["v"]') WHERE v > '2024-01-01'`, days, asDays},
+		{"SELECT l.id FROM t l JOIN t r ON l.id = r.id AND r.v BETWEEN l.v AND l.v + INTERVAL '1 day'", days, asDays},
+
+		{"SELECT date_diff('second', 0, v) AS n, strftime(v, '%S sec') AS s FROM t", "19792", `{"n":19,"s":"19 sec"}|`},
+		{"SELECT second(v::TIMESTAMP) AS n FROM t", "0;19792", `{"n":0}{"n":19}|`},
+		{`SELECT second(v) AS n FROM t WITH (time_fields = '["v"]')`, "0;19792", `{"n":0}{"n":19}|`},
+
+		{"SELECT id FROM t WHERE v > now()", "20240310080000", "error: …'%Y%m%d%H%M%S'…"},
+		{"SELECT count(*) FROM t GROUP BY TUMBLE(v, '1 hour')", "20240310080000", "error: …'%Y%m%d%H%M%S'…"},
+		{"SELECT id FROM t WHERE to_timestamp(v) > now()", "1710057600000", "error: …epoch_ms(v)…"},
+		{"SELECT to_timestamp(v) FROM t", "1710057600000000", "error: …make_timestamp(v)…"},
+		{"SELECT year(to_timestamp(v)) AS y FROM t", "253402300799", `{"y":9999}|`},
+		{"SELECT max(v) FROM t", `"9:55 AM";"1:00 PM"`, "error: …ranked by its bytes…"},
+		{"SELECT id FROM t WHERE v < '11:00 AM'", `"9:55 AM"`, "error: …strptime…"},
+	})
+}
+
+func TestANewPipelineRefusesTheConstantsThatFailAQuery(t *testing.T) {
+	for _, condition := range []string{
+		"_time > '1710057600'", "_time IN ('1710057600')", "_time IN ('15/03/2024')", "_time > '2026'",
+		"date_diff('hour', 1710057600, _time) > 1", "greatest(1710057600, _time) > v",
+		"_time > to_timestamp(1710057600000)",
+	} {
+		statement := "CREATE PIPELINE p INTO out AS SELECT id FROM t WHERE " + condition
+		if _, err := sql.Parse(statement, nil, 0); err == nil {
+			t.Errorf("%s is accepted", condition)
+		}
+		if _, err := sql.ParseStored(statement, nil, 0); err != nil {
+			t.Errorf("%s: a stored pipeline is refused: %v", condition, err)
+		}
+	}
+	checkOutcomes(t, []valueCase{
+		{"SELECT id FROM t WHERE _time >= '1710057600000' AND date(_time) NOT LIKE '2024'", "1", `{"id":0}|`},
+	})
+}
