@@ -38,7 +38,7 @@ func ParseSearch(body []byte) (*SearchRequest, error) {
 		TopicField: r.TopicField, FromTsMs: r.FromTsMs, ToTsMs: r.ToTsMs, AllowedLatenessMs: r.AllowedLatenessMs,
 		searched: [2]map[string]uint64{r.FromOffsets, r.ToOffsets},
 	}
-	if err := cmp.Or(r.Source.checkPattern(""), r.Source.checkTimes("")); err != nil {
+	if err := cmp.Or(r.Source.checkPattern(""), r.Source.checkTimes(""), r.Source.CheckUnits()); err != nil {
 		return nil, err
 	}
 	if r.Order != "" && r.Order != "newest" && r.Order != "oldest" {

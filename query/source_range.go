@@ -37,6 +37,22 @@ func (s *Source) checkTimes(path string) error {
 	return inRange(path+"allowed_lateness_ms", s.AllowedLatenessMs, 0, windowMsMax)
 }
 
+// CheckUnits refuses a range of times that is plainly not in milliseconds. It is not part of parsing, because stored
+// pipelines may have one. The error is a *RequestError.
+func (s *Source) CheckUnits() error {
+	for i, bound := range []*uint64{s.FromTsMs, s.ToTsMs} {
+		if bound == nil {
+			continue
+		}
+		form := formOf(new(UintValue(*bound)))
+		if form == inSeconds || (i == 0 && form != inMilliseconds && form < inDigits) { // a large end stands for none
+			return badQuery([]string{"from_ts_ms", "to_ts_ms"}[i],
+				"is %d, which looks like %s: want Unix milliseconds, which have 13 digits", *bound, numberForms[form].name)
+		}
+	}
+	return nil
+}
+
 // checkPositions checks the names of offsets: partitions for a topic, and TOPIC/PARTITION for a pattern.
 func (s *Source) checkPositions(path string, offsets map[string]uint64) error {
 	if s.Pattern == "" {

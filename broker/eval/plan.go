@@ -63,6 +63,9 @@ func NewPlan(env *Env, d Definition, checkSchema func(*engine.Schema) error) (*P
 		case s.ToTsMs != nil:
 			return nil, problem.BadQuery.With(endless, "to_ts_ms")
 		}
+		if err := s.CheckUnits(); err != nil && p.SQL == "" { // a statement can say epoch_ms()
+			return nil, queryError(err)
+		}
 	}
 	for _, s := range p.Reads() {
 		for _, d := range []*query.Decode{s.Decode, s.Keys} {

@@ -221,7 +221,7 @@ func checkFinite(s *query.Source, path string) error {
 	if s.Start != "" {
 		return problem.BadQuery.With("%s.start applies only to pipelines; give from_ts_ms or offsets", path)
 	}
-	return nil
+	return queryError(s.CheckUnits())
 }
 
 // queryError converts an evaluation's error to the one that the client gets.
