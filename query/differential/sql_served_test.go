@@ -133,7 +133,7 @@ func TestServedPipelinesAreTheirQueries(t *testing.T) {
 		if s.asPipeline == "" || s.lateness == lifetime {
 			return -1, ""
 		}
-		name := fmt.Sprint("p", r.checked)
+		name := fmt.Sprint("p", r.checked+r.refused) // a refused query leaves the topic of its pipeline
 		_, err := server.send(s.createPipeline(name), s.params)
 		if lacksPartition(err) || (err != nil && endsPipeline(err)) {
 			return -1, ""
