@@ -47,7 +47,8 @@ func (s *Source) CheckUnits() error {
 		form := formOf(new(UintValue(*bound)))
 		if form == inSeconds || (i == 0 && form != inMilliseconds && form < inDigits) { // a large end stands for none
 			return badQuery([]string{"from_ts_ms", "to_ts_ms"}[i],
-				"is %d, which looks like %s: want Unix milliseconds, which have 13 digits", *bound, numberForms[form].name)
+				"is %d, which looks like %s: want Unix milliseconds, which have 13 digits",
+				*bound, numberForms[form].name)
 		}
 	}
 	return nil

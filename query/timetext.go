@@ -226,8 +226,11 @@ func isOtherDate(text []byte) bool {
 	}
 	if text[0]-'0' <= 9 { // most text is ruled out without the regular expression
 		n := (&timeReader{left: text}).digits()
-		return n <= 4 && (strings.IndexByte("/-. ", text[n]) >= 0 || (text[n] == ':' && text[len(text)-1]|0x20 == 'm')) &&
-			otherDate().Match(text)
+		separators := "/-. "
+		if text[len(text)-1]|0x20 == 'm' {
+			separators = "/-. :"
+		}
+		return n <= 4 && strings.IndexByte(separators, text[n]) >= 0 && otherDate().Match(text)
 	}
 	return text[len(text)-1] < 'a' && beginsLikeMonthOrDay(text) && otherDate().Match(text)
 }

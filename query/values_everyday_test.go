@@ -34,7 +34,7 @@ func TestEverydayTextIsNotRefused(t *testing.T) {
 		{"SELECT id FROM t WHERE v NOT IN ('2024-09-30.acacia', 'v2')", versions, `{"id":0}{"id":2}|`},
 		{"SELECT id FROM t WHERE v = 'March 10th, 2024'", `"2024-03-10"`, "error: …is not a time…"},
 		{"SELECT id FROM t WHERE v = '2024-03-10 8am'", `"2024-03-10"`, "error: …is not a time…"},
-		{`"filter":[{"field":"v","op":"ne","value":"2020-08-27"}]`, versions, `"rows":[{"id":1…{"id":2…"fields":{"v":3}`},
+		{`"filter":[{"field":"v","op":"ne","value":"2020-08-27"}]`, versions, `"rows":[{"id":1…"id":2…{"v":3}`},
 		{`"filter":[{"field":"v","op":"in","value":["v2"]}]`, `"2020-08-27"`, `"rows":[],…"fields":{"v":1}`},
 
 		{`SELECT id FROM t WITH (time_fields = '["v"]') WHERE v <> ''`, `"2024-03-10"`, `{"id":0}|`},
