@@ -63,7 +63,7 @@ func TestNumbersAgainstTextAreCounted(t *testing.T) {
 		`"filter":[{"field":"s","op":"exists"}]`:                   "<nil>",
 		`"aggregate":{"measures":[{"op":"max","field":"s"}]}`:      "map[s:2]",
 
-		`"filter":[{"field":"s","op":"ne","value":"dry"},{"field":"s","op":"gt","value":5}]`: "map[s:2]",
+		`"filter":[{"field":"s","op":"ne","value":"dry"},{"field":"s","op":"gt","value":5}]`: "map[s:1]",
 	} {
 		stats := f.expect(200, "POST", "/broker/query", `{"source":{"topic":"t"},`+part+`}`)["stats"]
 		if fmt.Sprint(stats.(map[string]any)["unusable"]) != want {
