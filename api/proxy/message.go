@@ -211,10 +211,12 @@ func relay(ctx context.Context, body io.Reader, a *Answer, r *Request, stream fu
 			}
 			buf = append(buf[:0], rest...)
 		}
-		if err == io.EOF {
+		switch {
+		case err == io.EOF && len(buf) > 0 && a.ContentType != wire.EventsType: // the client must see that it lacks it
+			return io.ErrUnexpectedEOF
+		case err == io.EOF:
 			return nil
-		}
-		if err != nil {
+		case err != nil:
 			return err
 		}
 	}
@@ -223,10 +225,14 @@ func relay(ctx context.Context, body io.Reader, a *Answer, r *Request, stream fu
 // whole returns the part of buf that can be forwarded; buf has no terminator before searched. Spaces between lines are
 // a heartbeat.
 func whole(buf []byte, searched int, end []byte) []byte {
-	if i := bytes.LastIndex(buf[searched:], end); i >= 0 {
-		return withoutLoneData(buf[:searched+i+len(end)])
+	i := bytes.LastIndex(buf[searched:], end)
+	switch {
+	case i < 0:
+		return buf[:len(buf)-len(bytes.TrimLeft(buf, " "))]
+	case len(end) == 1: // A cell of CSV may look like events.
+		return buf[:searched+i+1]
 	}
-	return buf[:len(buf)-len(bytes.TrimLeft(buf, " "))]
+	return withoutLoneData(buf[:searched+i+len(end)])
 }
 
 // withoutLoneData holds back a data event of a durable stream until its control event has come. If the response ended
