@@ -115,3 +115,13 @@ func TestASmallServerRefusesALongTextInsteadOfMakingItNull(t *testing.T) {
 		}
 	}
 }
+
+// The console asks for the first rows only.
+func TestUnusableValuesFailAResultThatIsCutAtItsOutputLimit(t *testing.T) {
+	all := topics{"t": numbered(1000, `{"i":"n%d"}`)}
+	p, _ := all.compile(t, "SELECT i + 1 FROM t")
+	_, err := p.Run(query.Limits{OutputBytes: 1000, Whole: true}, nil, all.messages("t"))
+	if err == nil || !strings.Contains(err.Error(), "no value of i is usable") {
+		t.Error(err)
+	}
+}

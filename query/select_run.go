@@ -202,9 +202,10 @@ func (r *selectRun) closed() bool {
 	return r.out.cutBy != "" || (r.ranked.cutBy != "" && r.limits.Whole) || (r.ranked.closed() && !r.sql.PerWindow)
 }
 
-// gaveUp reports whether the result is truncated, and of no use then.
+// gaveUp reports whether the result is truncated, and of no use then. A client may have asked for the first rows only.
 func (r *selectRun) gaveUp() bool {
-	return r.limits.Whole && cmp.Or(r.result.TruncatedBy, r.out.cutBy) != ""
+	by := cmp.Or(r.result.TruncatedBy, r.out.cutBy)
+	return r.limits.Whole && by != "" && by != "output"
 }
 
 func (r *selectRun) showRow() error { return r.offer(r.sql.output) }
