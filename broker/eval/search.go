@@ -2,6 +2,7 @@ package eval
 
 import (
 	"cmp"
+	"errors"
 	"math"
 	"slices"
 	"strconv"
@@ -235,26 +236,57 @@ func (s *search) searchChunk(c *searchCursor) error {
 }
 
 // skipHole moves on to within a chunk of the next message. A compacted partition may have billions of offsets between
-// two messages. Backward, the steps double until they meet one, and then halve.
-func (s *search) skipHole(c *searchCursor) error {
-	low, high := c.low, c.high
-	if !s.backward {
-		low, err := s.firstIn(c, low, high)
-		c.low, c.progress.next = low, c.progress.next+low-c.low
-		return err
+// two messages, and a time range may be followed by billions of messages. So it takes steps, which double, and if time
+// is up it keeps those that it has made.
+func (s *search) skipHole(c *searchCursor) (err error) {
+	skip, left := s.skipForward, c.high-c.low
+	if s.backward {
+		skip = s.skipBackward
 	}
-	for step := c.chunk; high-low > c.chunk; {
-		from := high - min(step, (high-low+1)/2)
-		switch first, err := s.firstIn(c, from, high); {
-		case err != nil:
+	proceed := s.proceed
+	s.proceed = func() error {
+		if s.expired() {
+			return errTimeIsUp
+		}
+		return nil
+	}
+	if err = skip(c); err == errTimeIsUp {
+		err = nil
+	}
+	s.proceed = proceed
+	c.progress.next += left - (c.high - c.low)
+	return err
+}
+
+var errTimeIsUp = errors.New("time is up")
+
+func (s *search) skipForward(c *searchCursor) error {
+	for step := c.chunk; c.low < c.high; step *= 2 {
+		end := c.low + min(step, c.high-c.low)
+		first, err := s.firstIn(c, c.low, end)
+		if err != nil {
 			return err
-		case first < high:
-			low = first
-		default:
-			high, step = from, 2*(high-from)
+		}
+		if c.low = first; first < end {
+			break
 		}
 	}
-	c.high, c.progress.next = high, c.progress.next+c.high-high
+	return nil
+}
+
+// skipBackward halves its steps once they have met a message.
+func (s *search) skipBackward(c *searchCursor) error {
+	for low, step := c.low, c.chunk; c.high-low > c.chunk; {
+		from := c.high - min(step, (c.high-low+1)/2)
+		switch first, err := s.firstIn(c, from, c.high); {
+		case err != nil:
+			return err
+		case first < c.high:
+			low = first
+		default:
+			c.high, step = from, 2*(c.high-from)
+		}
+	}
 	return nil
 }
 

@@ -139,7 +139,8 @@ func (t *Task) topicName(id uint32) string {
 func (t *Task) proceed() error {
 	t.pause()
 	if t.ctx.Err() != nil || t.spent() >= t.Timeout+seekOvertime {
-		return problem.BadQuery.With("finding the messages of the time range exceeds the time limit; raise timeout_ms")
+		return problem.BadQuery.With("finding the messages of the time range exceeds the time limit; raise " +
+			"timeout_ms, or give an allowed lateness, so that the messages after the range are not read")
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package eval
 
 import (
+	"errors"
 	"slices"
 	"testing"
 
@@ -63,6 +64,38 @@ func TestAnExactRangeMissesNoMessage(t *testing.T) {
 		}
 		if s.err != nil || found != c.found || r.visits > c.visitsMax || copied > c.copiedMax {
 			t.Errorf("%s: %d messages in %d visits, of which %d copy: %v", c.name, found, r.visits, copied, s.err)
+		}
+	}
+}
+
+func TestASearchThatRunsOutOfTimeAmongLaterMessagesCanGoOn(t *testing.T) {
+	const sections, each, visitsInTime = 5000, 4, 500
+	var r countingReader
+	for ms := range uint64(sections) {
+		r.add(ms, 1, slices.Repeat([]uint64{ms}, each)...)
+	}
+	r.add(sections, 1, 0)
+	for _, backward := range []bool{true, false} {
+		s := &search{scan: r.scanOf(&query.Source{ToTsMs: new(uint64(1))}, 1), backward: backward}
+		s.within, s.expired = new(s.times()), func() bool { return r.visits > visitsInTime }
+		s.proceed = func() error {
+			if r.visits > 2*visitsInTime {
+				return errors.New("its overtime has run out")
+			}
+			return nil
+		}
+		c := &searchCursor{progress: &s.extents[0], low: each, high: r.next, chunk: 2}
+		if backward {
+			c.low, c.high = 0, r.next-1
+		}
+		for pages := 0; c.high-c.low > each+c.chunk; pages++ {
+			r.visits = 0
+			if err := s.skipHole(c); err != nil || pages > 4*sections/visitsInTime {
+				t.Fatalf("backward %v: page %d leaves %d to %d: %v", backward, pages, c.low, c.high, err)
+			}
+		}
+		if c.low == c.high || (backward && c.high < each) {
+			t.Errorf("backward %v: it has passed over a match, to %d and %d", backward, c.low, c.high)
 		}
 	}
 }

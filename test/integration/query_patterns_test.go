@@ -238,6 +238,9 @@ func TestATimeRangeEndsEarlyOnlyIfItsSourceAllowsIt(t *testing.T) {
 	said, _ := clitest.Run(t, p.addr, "",
 		"search", "--pattern", "*", "--since", date(from), "--before", date(to), "--format=%t=%s,")
 	p.has(said, "t=3,t=2,t=1,", "!=0")
+	said, _ = clitest.Run(t, p.addr, "",
+		"search", "t", "--since", date(from), "--before", date(to), "--allowed-lateness", "1m", "--format=%t=%s,")
+	p.has(said, "t=2,t=1,", "!=3")
 }
 
 func TestQueriesOfPatternsAreRoutedToOneCluster(t *testing.T) {

@@ -30,6 +30,7 @@ type searchRequest struct {
 	To        json.RawMessage `json:"to_offsets,omitempty"`
 	FromTsMs  *uint64         `json:"from_ts_ms,omitempty"`
 	ToTsMs    *uint64         `json:"to_ts_ms,omitempty"`
+	Lateness  *int64          `json:"allowed_lateness_ms,omitempty"`
 
 	unusable map[string]int // of all responses so far
 }
@@ -50,6 +51,7 @@ func search(f *pflag.FlagSet) func(*session, []string) error {
 	pattern := f.Bool("pattern", false, "TOPIC is a pattern like 'orders.*', in which * stands for any characters")
 	since := f.String("since", "", "only messages from "+units.TimeForms)
 	before := f.String("before", "", "only messages before a time, given like --since")
+	lateness := f.Duration("allowed-lateness", 0, "with --before, look only at messages stored up to this much later")
 	oldest := f.Bool("oldest", false, "begin with the oldest")
 	limit := f.Uint("limit", searchMatches, "print at most this many messages; 0: all")
 	format := formatFlag(f)
@@ -67,6 +69,9 @@ func search(f *pflag.FlagSet) func(*session, []string) error {
 		}
 		if r.ToTsMs, err = s.optionalTime("before", *before); err != nil {
 			return err
+		}
+		if f.Changed("allowed-lateness") {
+			r.Lateness = new(lateness.Milliseconds())
 		}
 		if f.Changed("partition") {
 			r.Partition = partition
