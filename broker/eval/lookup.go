@@ -104,7 +104,7 @@ func (t *Task) loadTable(source int, w *Worker, table *query.LookupTable) error 
 			return err
 		case !t.holdMemory(table.MemoryBytes()):
 			return t.memoryRefusal(problem.BadQuery.With("table %q does not fit in the query's memory of %d MiB; use "+
-				"fewer of its columns, or give the server more memory", l.topic.Name(), t.env.QueryMemory.most()>>20))
+				"fewer of its columns, or give the server more memory", l.topic.Name(), t.memory.refusedAtMiB()))
 		case done:
 			t.reserved, t.heldBytes = t.reserved+table.MemoryBytes(), 0
 			in.extents = l.extents // for the progress

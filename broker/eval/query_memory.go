@@ -80,6 +80,9 @@ func (c *queryClaim) release() {
 // crowded reports whether the last refusal was due to other queries, so that trying again may help.
 func (c *queryClaim) crowded() bool { return c.others > c.budget.most()/4 }
 
+// refusedAtMiB is what the claim could have had at the last refusal.
+func (c *queryClaim) refusedAtMiB() int { return (c.budget.most() - c.others) >> 20 }
+
 var errQueriesHoldMemory = problem.Overloaded.With(
 	"other queries hold the memory that this one needs; try again, or give the server more memory (--memory-limit)")
 
@@ -88,8 +91,11 @@ func (t *Task) holdMemory(bytes int) bool {
 	for i := range t.worker.pages {
 		bytes += cap(t.worker.pages[i].bytes)
 	}
+	if !t.memory.resize(t.reserved + bytes) {
+		return false
+	}
 	t.heldBytes = bytes
-	return t.memory.resize(t.reserved + bytes)
+	return true
 }
 
 // reserve takes memory that the task keeps until it ends.

@@ -1,6 +1,9 @@
 package eval
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestQueriesShareTheirMemory(t *testing.T) {
 	const mib = 1 << 20
@@ -28,5 +31,28 @@ func TestQueriesShareTheirMemory(t *testing.T) {
 	}
 	if m.Used() != 0 {
 		t.Errorf("%d bytes are left", m.Used())
+	}
+}
+
+// A sort asks for more than it needs, and goes on without it.
+func TestMemoryThatWasRefusedIsNotCounted(t *testing.T) {
+	const mib = 1 << 20
+	m := NewQueryMemory(func() int64 { return 32 * mib })
+	task := Task{env: &Env{QueryMemory: m}, worker: new(Worker), memory: queryClaim{budget: m}}
+	if !task.holdMemory(24*mib) || task.holdMemory(30*mib) || !task.reserve(streamBytes) {
+		t.Error("there is no memory for a stream")
+	}
+}
+
+func TestARefusalNamesTheMemoryThatTheQueryCouldHave(t *testing.T) {
+	const mib = 1 << 20
+	m := NewQueryMemory(func() int64 { return 32 * mib })
+	task := Task{env: &Env{QueryMemory: m}, worker: new(Worker), memory: queryClaim{budget: m}}
+	other := queryClaim{budget: m}
+	if !other.resize(6*mib) || task.holdMemory(23*mib) {
+		t.Fatal("both have their memory")
+	}
+	if err := task.truncated("memory", ""); !strings.Contains(err.Error(), "more than the 22 MiB") {
+		t.Error(err)
 	}
 }

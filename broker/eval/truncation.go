@@ -16,7 +16,7 @@ func (t *Task) truncated(by, smaller string) error {
 			"narrower range of times or offsets", t.Timeout)
 	case "memory":
 		why = fmt.Sprintf("the query needs more than the %d MiB of memory that it may use; %s. A larger "+
-			"--memory-limit on the server helps too", t.env.QueryMemory.most()>>20, smaller)
+			"--memory-limit on the server helps too", t.memory.refusedAtMiB(), smaller)
 	case "columns":
 		why = fmt.Sprintf("* finds more than %d columns; name those that you need", query.ResultColumnsMax)
 	default:
