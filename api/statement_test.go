@@ -1,12 +1,16 @@
 package api
 
 import (
+	"bytes"
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"ayder/api/wire"
+	"ayder/test/testkit"
 )
 
 func TestSQLShowsProgressLikeAQuery(t *testing.T) {
@@ -116,4 +120,23 @@ func TestACommentThatMayHaveSwallowedLinesIsRefused(t *testing.T) {
 			t.Errorf("%q as %s: %d %s", c.body, c.contentType, status, text)
 		}
 	}
+}
+
+func TestRetentionWaitsForAStatement(t *testing.T) {
+	f := newFixture(t, "auto", func(o *settings) { o.RetentionNs = int64(5 * time.Millisecond) })
+	f.create(2)
+	for i := range 14 {
+		f.put(i/12, "{}")
+	}
+	f.expect(200, "POST", "/broker/retention", `{"topic":"t","max_bytes":262144}`)
+	c, r := f.dial()
+	fmt.Fprint(c, post("/broker/sql?format=ndjson", "SELECT lpad('', 4000000, 'x') AS pad FROM t"))
+	result, err := http.ReadResponse(r, nil) // The query stays in partition 0, because nobody reads its rows.
+	testkit.Must(t, err)
+	f.putLarge(1, 20)
+	waitFor(t, "retention waits", func() bool { return f.metric("ayder_retention_waiting_partitions")[""] == "1" })
+	if text, err := io.ReadAll(result.Body); err != nil || bytes.Count(text, []byte("\n")) != 14 {
+		t.Errorf("%d bytes: %v", len(text), err)
+	}
+	waitFor(t, "retention goes on", func() bool { return f.floorOf("t", 1) > 2 })
 }

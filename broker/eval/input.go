@@ -204,3 +204,25 @@ func Streams(e *engine.Engine, in *engine.PipelineInput) (list []record.Stream) 
 	}
 	return list
 }
+
+// pinInputs has retention keep the messages of the first n inputs, within its bounds, until release is called. A
+// statement reads one partition after the other, some twice, so in a topic at its limit it would always be overtaken.
+func (t *Task) pinInputs(n int) (release func()) {
+	e := t.env.Engine
+	var pins []*engine.Pin
+	for i := 0; i < n && e.HasRetention(); i++ {
+		in := &t.Inputs[i]
+		for _, at := range in.extents {
+			policy := e.Retention(in.topicByID(at.stream.Topic), at.stream.Partition)
+			if at.first < at.end && policy != (engine.Policy{}) {
+				pin, _ := e.Pin(in.partition(at.stream), at.first)
+				pins = append(pins, pin)
+			}
+		}
+	}
+	return func() {
+		for _, pin := range pins {
+			pin.Release()
+		}
+	}
+}

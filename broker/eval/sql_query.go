@@ -33,6 +33,7 @@ type SQLQuery struct {
 }
 
 func (q *SQLQuery) answer(t *Task, w *Worker) ([]byte, error) {
+	defer t.pinInputs(len(q.Select.From))()
 	stream := &rowStream{rowRenderer: rowRenderer{format: q.Format}, task: t, plan: q.Select, send: q.Send}
 	rows, err := q.run(t, w, q.limits(t, stream))
 	if err != nil {
@@ -69,8 +70,8 @@ func (q *SQLQuery) limits(t *Task, stream *rowStream) query.Limits {
 	return l
 }
 
-var errOvertaken = problem.Truncated.With("messages were deleted while the result was sent, so it lacks rows; run " +
-	"the query again")
+var errOvertaken = problem.Truncated.With("messages were deleted before the query came to them, so the result lacks " +
+	"rows; run it again, or leave out the oldest by _time. For an incomplete result, add partial=true (--partial)")
 
 // checkWhole refuses an incomplete result, unless the client has asked for one and can be told that it is.
 func (q *SQLQuery) checkWhole(t *Task, rows *query.Rows, streamed bool) error {
@@ -80,7 +81,8 @@ func (q *SQLQuery) checkWhole(t *Task, rows *query.Rows, streamed bool) error {
 		return t.truncated(rows.TruncatedBy, smallerSelect(q.Select, rows.TruncatedBy))
 	}
 	overtaken := slices.ContainsFunc(t.Inputs[:len(q.Select.From)], func(in Input) bool { return in.overtaken })
-	if !canTell && (overtaken || len(t.appendDeleted(nil)) > 0) {
+	// It has waited for its client, so it may lack any part of the messages.
+	if streamed && !t.Partial && (overtaken || len(t.appendDeleted(nil)) > 0) {
 		return errOvertaken
 	}
 	return nil

@@ -108,6 +108,25 @@ func TestAFollowerForwardsALargeResult(t *testing.T) {
 	})
 }
 
+func TestAForwardedResultBreaksOffWhenANodeStops(t *testing.T) {
+	t.Parallel()
+	g := servertest.StartCluster(t, 3, smallServer)
+	g.MustDo("POST", "/broker/topics/t/produce-ndjson?partition=0", manyMessages())
+	for _, stopsLeader := range []bool{true, false} {
+		stopped := g.Leader()
+		follower := g.Others(stopped)[0]
+		if !stopsLeader {
+			stopped = follower
+		}
+		r := beginSQL(t, follower.Addr(), "1.1", "consistency=leader&format=csv", "SELECT lpad('', 500000, 'x') FROM t")
+		g.Stop(stopped)
+		if n, err := io.Copy(io.Discard, r.Body); r.StatusCode != 200 || err == nil {
+			t.Errorf("the status %d and %d bytes: %v", r.StatusCode, n, err)
+		}
+		g.Start(stopped)
+	}
+}
+
 func TestStalledReadersOfResultsLeaveWorkersAndMemoryToOthers(t *testing.T) {
 	t.Parallel()
 	s := servertest.Start(t, smallServer)
