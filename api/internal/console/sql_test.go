@@ -86,6 +86,12 @@ func TestSQLLargeResult(t *testing.T) {
 		t.Errorf("the file has %d lines", lines)
 	}
 
+	p.sql("SELECT lpad('', 200, 'x') AS x, lpad('', CASE _offset WHEN 109999 THEN 9000000 ELSE 1 END, 'x') AS y, " +
+		"lpad('', CASE _offset WHEN 109999 THEN 7000000 ELSE 1 END, '\"') AS z FROM big")
+	p.sees("Only the first rows are shown.")
+	p.press("Download CSV")
+	p.sees("The download broke off")
+
 	var members []string
 	for i := range 100_001 {
 		members = append(members, fmt.Sprintf(`"%d":1`, i))

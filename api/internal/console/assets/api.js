@@ -131,7 +131,7 @@ async function send(method, path, used, options) {
     signal?.throwIfAborted();
     return { response, content };
   } catch (e) {
-    throw signal?.aborted ? e : unreachable(method, options);
+    throw signal?.aborted || e instanceof Failure ? e : unreachable(method, options);
   } finally {
     clearTimeout(timer);
     signal?.removeEventListener('abort', abort);
@@ -142,7 +142,11 @@ async function send(method, path, used, options) {
 async function read(response, heard, onProgress) {
   const reader = response.body?.getReader(), decoder = new TextDecoder();
   let content = '';
-  for (let piece; reader && !(piece = await reader.read()).done;) {
+  const brokeOff = (e) => { // The last line has the reason, but a browser may drop it.
+    throw !response.headers.get('content-type')?.startsWith('text/csv') ? e
+      : new Failure(0, 'broke_off', 'The download broke off, so nothing was saved. If it does again, ayder sql shows the reason.');
+  };
+  for (let piece; reader && !(piece = await reader.read().catch(brokeOff)).done;) {
     heard();
     content += decoder.decode(piece.value, { stream: true });
     for (let line; onProgress && (line = /^\s*(\{"progress":.*)\n/.exec(content));) {
