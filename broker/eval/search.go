@@ -238,7 +238,7 @@ func (s *search) searchChunk(c *searchCursor) error {
 // skipHole moves on to within a chunk of the next message. A compacted partition may have billions of offsets between
 // two messages, and a time range may be followed by billions of messages. So it takes steps, which double, and if time
 // is up it keeps those that it has made.
-func (s *search) skipHole(c *searchCursor) (err error) {
+func (s *search) skipHole(c *searchCursor) error {
 	skip, left := s.skipForward, c.high-c.low
 	if s.backward {
 		skip = s.skipBackward
@@ -250,11 +250,12 @@ func (s *search) skipHole(c *searchCursor) (err error) {
 		}
 		return nil
 	}
-	if err = skip(c); err == errTimeIsUp {
-		err = nil
-	}
+	err := skip(c)
 	s.proceed = proceed
 	c.progress.next += left - (c.high - c.low)
+	if err == errTimeIsUp {
+		return nil
+	}
 	return err
 }
 
@@ -267,7 +268,8 @@ func (s *search) skipForward(c *searchCursor) error {
 		if err != nil {
 			return err
 		}
-		if c.low = first; first < end {
+		c.low = first
+		if first < end {
 			break
 		}
 	}

@@ -69,7 +69,8 @@ func TestAnExactRangeMissesNoMessage(t *testing.T) {
 }
 
 func TestASearchThatRunsOutOfTimeAmongLaterMessagesCanGoOn(t *testing.T) {
-	const sections, each, visitsInTime = 5000, 4, 500
+	const sections, each = 5000, 4
+	const visitsInTime = 500
 	var r countingReader
 	for ms := range uint64(sections) {
 		r.add(ms, 1, slices.Repeat([]uint64{ms}, each)...)
