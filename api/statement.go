@@ -55,9 +55,10 @@ func (l *loop) readStatement(x *exchange) error {
 		return wire.TextTooLarge(len(x.body))
 	case x.statement == nil:
 		b := l.server.broker
-		asForm := bytes.HasPrefix(x.req.Lookup("content-type"), []byte("application/x-www-form-urlencoded"))
+		byCurl := bytes.HasPrefix(x.req.Lookup("content-type"), []byte("application/x-www-form-urlencoded")) ||
+			bytes.HasPrefix(x.req.Lookup("user-agent"), []byte("curl/"))
 		_, err := l.prepareSQL(x, func(k detachedRequest) error {
-			k.statement = plain.ReadStatement(k.body, asForm, int64(b.Options().Clock.Now().UnixMilli()))
+			k.statement = plain.ReadStatement(k.body, byCurl, int64(b.Options().Clock.Now().UnixMilli()))
 			k.named = newBodyNames(k.statement.Names())
 			return nil
 		})

@@ -120,6 +120,8 @@ func TestACommentThatMayHaveSwallowedLinesIsRefused(t *testing.T) {
 			t.Errorf("%q as %s: %d %s", c.body, c.contentType, status, text)
 		}
 	}
+	f.expect(400, "POST", "/broker/sql", "SELECT n FROM t -- the large ones WHERE n > 5",
+		"Content-Type", "text/plain", "User-Agent", "curl/8.5.0")
 }
 
 func TestRetentionWaitsForAStatement(t *testing.T) {

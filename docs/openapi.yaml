@@ -417,7 +417,7 @@ paths:
         its own, also after lines of progress, and `columns` follows `rows`. The other formats have their `Ayder-` headers as
         trailers. If the query fails midway, the last line is the error, and the response breaks off without its last chunk.
 
-        A statement of one line that ends in a `--` comment is refused if it comes as `application/x-www-form-urlencoded`,
+        A statement of one line that ends in a `--` comment is refused if it comes from curl or as `application/x-www-form-urlencoded`,
         because `curl --data @FILE` removes line breaks.
 
         `CREATE PIPELINE`, `CREATE OR REPLACE PIPELINE` and `DROP PIPELINE` need the roles of the calls under `/broker/pipelines`,

@@ -32,8 +32,8 @@ type sqlBody struct {
 }
 
 // ReadStatement takes SQL, or a JSON object with sql and params. It may take long, so it is not for a loop.
-// asForm says that it came with the content type of a form, as from curl.
-func ReadStatement(body []byte, asForm bool, nowMs int64) *Statement {
+// byCurl says that it came from curl, or with the content type that curl gives it.
+func ReadStatement(body []byte, byCurl bool, nowMs int64) *Statement {
 	body = textfile.TrimBOM(body)
 	var q sqlBody
 	if !bytes.HasPrefix(bytes.TrimSpace(body), []byte("{")) {
@@ -42,7 +42,7 @@ func ReadStatement(body []byte, asForm bool, nowMs int64) *Statement {
 		return &Statement{err: err}
 	}
 	s := q.parse(nowMs)
-	if asForm && len(q.SQL) == len(body) && !bytes.ContainsAny(body, "\r\n") && sql.EndsInLineComment(q.SQL) {
+	if byCurl && len(q.SQL) == len(body) && !bytes.ContainsAny(body, "\r\n") && sql.EndsInLineComment(q.SQL) {
 		return &Statement{kind: s.kind, err: errJoinedLines}
 	}
 	return s
