@@ -123,7 +123,9 @@ func (f *fixture) append(p *engine.Partition, values ...string) <-chan error {
 		to, err := l.Appender(len(values), len(strings.Join(values, ""))+len(values)*record.RecordHeaderBytes, p)
 		if err == nil {
 			_, err = to.AppendAll(p, len(values), nil, engine.ProduceOptions{}, func(i int) *record.Record {
-				return &record.Record{TimeMs: to.TimeMs(), Value: []byte(values[i])}
+				m := &record.Record{Value: []byte(values[i])}
+				to.Stamp(m)
+				return m
 			})
 		}
 		return to.Batch(), err

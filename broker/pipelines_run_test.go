@@ -183,8 +183,8 @@ func TestPipelineWaitsForOlderBatches(t *testing.T) {
 	}
 	f.log.Release()
 	testkit.Must(f.t, <-answers[1])
-	if s := f.caughtUp("p"); s.Progress.Rows != 2 || s.Counts.Late != 0 {
-		t.Errorf("%d rows, %d messages were late", s.Progress.Rows, s.Counts.Late)
+	if s := f.caughtUp("p"); s.Counts.Scanned != 3 || s.Counts.Late != 0 {
+		t.Errorf("%d of %d messages were late", s.Counts.Late, s.Counts.Scanned)
 	}
 }
 

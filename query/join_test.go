@@ -436,15 +436,12 @@ func TestJoinOperatorRefuses(t *testing.T) {
 		}
 	}
 	text := strings.Repeat("x", 1<<20)
-	var err error
 	o = mustOperator(t, mustJoin(t, fmt.Sprintf(request, 50)))
 	for i := range 10 {
 		m := &Message{Offset: uint64(i), TimeMs: 1000, Value: fmt.Appendf(nil, `{"k":1,"t":%q}`, text)}
-		if err = o.Push(max(0, i-8), m, func(Row) {}); err != nil {
-			break
-		}
+		testkit.Must(t, o.Push(max(0, i-8), m, func(Row) {}))
 	}
-	if err == nil || !strings.Contains(err.Error(), "rows exceed") {
+	if _, err := o.Dropped(); err == nil || !strings.Contains(err.Error(), "rows exceed") {
 		t.Errorf("a message that gives 9 MiB of rows: %v", err)
 	}
 }

@@ -104,7 +104,7 @@ func disordered(rng *rand.Rand, count, lateness int) (messages []*Message) {
 		}
 		value := fmt.Sprintf(`{"ts":%d,"g":%s,"n":%s,"s":"%c"}`, now-rng.Int64N(int64(lateness)+1),
 			pick(rng, "1", "1.0", `"a"`, `"b"`, "null", `{"x":[1]}`, `2`), pick(rng, "1", "0.1", "1e300", "-1e300",
-				"40071992547409931", `"7"`, "null", "-0.3"),
+				"40071992547409931", `"N/A"`, "null", "-0.3"),
 			'a'+rune(rng.IntN(5)))
 		switch rng.IntN(40) {
 		case 0:
@@ -134,7 +134,7 @@ func TestContinuousEqualsBatch(t *testing.T) {
 		q := compiled(t, fmt.Sprintf(`"filter":[{"field":"s","op":"ne","value":"c"}],"window":{%s,"ts_field":"ts","allowed_lateness_ms":%d},"aggregate":{"group_by":[%s],
 			"measures":[{"op":"count"},{"op":"count","field":"n"},{"op":"sum","field":"n"},{"op":"avg","field":"n"},{"op":"min","field":"s"},{"op":"max","field":"n"}]}`,
 			window, lateness, pick(rng, ``, `"g"`, `"g","s"`)))
-		messages := disordered(rng, 1+rng.IntN(300), lateness)
+		messages := disordered(rng, 30+rng.IntN(300), lateness) // a query needs some usable values
 		batch, err := q.Run(Limits{}, slices.Values(messages))
 		if err != nil {
 			t.Fatal(err)
@@ -147,12 +147,16 @@ func TestContinuousEqualsBatch(t *testing.T) {
 		sharing := runContinuous(t, q)
 		shareCells(plain.op, false)
 		shareCells(broken.op, false)
-		for _, m := range append(messages, &Message{Offset: 1e9, Value: []byte(`{"ts":1000000000,"s":"c"}`)}) {
+		for _, f := range []*continuous{plain, broken, sharing} {
+			AsWindowed(f.op).Upgrade()
+		}
+		for _, m := range append(messages, &Message{Offset: 1e9, Value: []byte(`{"ts":100000000,"s":"c"}`)}) {
 			plain.push(m)
 			broken.push(m)
 			sharing.push(m)
 			if rng.IntN(10) == 0 {
 				broken.restart()
+				AsWindowed(broken.op).Upgrade() // that old form of the state does not keep the switch
 			}
 			if a, b := wholeState(plain.op), wholeState(broken.op); !bytes.Equal(a, b) {
 				t.Fatalf("seed %d case %d: states differ:\n%x\n%x", seed, n, a, b)

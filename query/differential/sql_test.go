@@ -169,7 +169,8 @@ func TestEveryFunctionHasAForm(t *testing.T) {
 		all += " " + strings.ToLower(f.ours)
 	}
 	for _, name := range query.FunctionNames() {
-		if name != "now" && !strings.Contains(all, " "+name+"(") {
+		// No other engine has the same clock, or base64_decimal.
+		if name != "now" && name != "base64_decimal" && !strings.Contains(all, " "+name+"(") {
 			t.Errorf("no form calls %s", name)
 		}
 	}

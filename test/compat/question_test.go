@@ -166,11 +166,21 @@ func (q *question) compareResponse(r testkit.Response) error {
 	if !bytes.Contains(q.answer, []byte("-trail")) {
 		dropLineageWriters(is)
 	}
+	countTombstonesAsSkipped(object(member(is, "stats")))
 	if q.Unordered {
 		sortRows(was)
 		sortRows(is)
 	}
 	return q.compare("answer", was, is)
+}
+
+// countTombstonesAsSkipped does what releases before 0.9.0 did.
+func countTombstonesAsSkipped(stats map[string]any) {
+	if tombstones, ok := stats["tombstones"].(json.Number); ok {
+		a, _ := tombstones.Int64()
+		b, _ := stats["skipped"].(json.Number).Int64()
+		stats["skipped"] = json.Number(fmt.Sprint(a + b))
+	}
 }
 
 // dropLineageWriters takes the writers of links' lineages out of a list, because releases before 0.4.0 had none.

@@ -1,6 +1,7 @@
 package manual
 
 import (
+	"fmt"
 	"strings"
 
 	"ayder/test/testkit"
@@ -14,7 +15,12 @@ var sqlCalls = []documentCall{
 	{200, "POST", "/broker/sql?format=json", `{"sql":"SELECT * FROM sales WHERE n = $1","params":[1]}`, ""},
 	{200, "POST", "/broker/sql?format=ndjson&partial=true", "SELECT n FROM sales", ""},
 	{200, "POST", "/broker/sql?format=spreadsheet", "SELECT none FROM sales", ""},
-	{200, "POST", "/broker/sql", "SELECT lpad(_topic, 6000000, 'x') FROM sales", ""}, // too large to be whole
+	{200, "POST", "/broker/sql?max_bytes=1", "SELECT n FROM sales", ""},
+	{200, "POST", "/broker/query?partial=true", `{"source":{"topic":"sales"}}`, ""},
+	{201, "POST", "/broker/topics", `{"name":"wide","partitions":1}`, ""},
+	{200, "POST", "/broker/topics/wide/produce", wideObject("a"), ""},
+	{200, "POST", "/broker/topics/wide/produce", wideObject("b"), ""},
+	{422, "POST", "/broker/sql", "SELECT * FROM wide", ""},
 	{400, "POST", "/broker/sql", "SELECT FROM", ""},
 	{201, "POST", "/broker/sql", "CREATE PIPELINE s INTO sold AS SELECT n FROM sales", ""},
 	{200, "POST", "/broker/sql", "CREATE OR REPLACE PIPELINE s INTO sold AS SELECT n AS m FROM sales", ""},
@@ -27,6 +33,15 @@ var sqlCalls = []documentCall{
 	},
 	{200, "GET", "/broker/pipelines/s", "", ""},
 	{200, "DELETE", "/broker/pipelines/s", "", ""},
+}
+
+// wideObject has over half of the columns that a result may have.
+func wideObject(prefix string) string {
+	members := make([]string, 51_000)
+	for i := range members {
+		members[i] = fmt.Sprintf(`"%s%d":0`, prefix, i)
+	}
+	return "{" + strings.Join(members, ",") + "}"
 }
 
 // lookups describes a pipeline once it has loaded a table, of which one message does not decode.
