@@ -47,7 +47,8 @@ func TestNumbersAgainstTextAreCounted(t *testing.T) {
 	f.must("POST", "/broker/topics/t/produce-ndjson", `{"n":1,"s":"9.9"}`+"\n"+`{"n":null,"s":"dry"}`)
 	const join = `{"left":{"topic":"t"},"right":{"topic":"t"},"on":{"left_key":"n","right_key":"s"}}`
 	for path, body := range map[string]string{
-		"/broker/search": `{"topic":"t","filter":[{"field":"s","op":"eq","value":1}]}`, "/broker/join": join,
+		"/broker/search": `{"topic":"t","from_offsets":{"0":0},"filter":[{"field":"s","op":"eq","value":1}]}`,
+		"/broker/join":   join,
 	} {
 		if _, text, _ := f.raw("POST", path, body); !strings.Contains(string(text), `unusable":{"s":2}`) {
 			t.Errorf("%s: %s", path, text)
@@ -69,5 +70,27 @@ func TestNumbersAgainstTextAreCounted(t *testing.T) {
 		if fmt.Sprint(stats.(map[string]any)["unusable"]) != want {
 			t.Errorf("%s: %v", part, stats)
 		}
+	}
+}
+
+func TestASearchSaysThatItCouldUseNoValue(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.must("POST", "/broker/topics/t/produce-ndjson", `{"price":"9.9"}`+"\n"+`{"price":"12.5"}`)
+	const above, reason = `{"field":"price","op":"gt","value":10}`, "no value of price is usable"
+	for members, status := range map[string]int{
+		`"filter":[` + above + `]`:                      400,
+		`"from_ts_ms":0,"filter":[` + above + `]`:       400,
+		`"to_offsets":{"0":1},"filter":[` + above + `]`: 200,
+
+		`"filter":[{"any":[` + above + `,{"part":"value","op":"contains","value":"9"}]}]`: 200,
+	} {
+		answer := f.expect(status, "POST", "/broker/search", `{"topic":"t",`+members+`}`)
+		if !strings.Contains(fmt.Sprint(answer["message"], answer["warnings"]), reason) {
+			t.Errorf("%s: %v", members, answer)
+		}
+	}
+	f.must("POST", "/broker/topics/t/produce-ndjson", `{"price":1}`)
+	if answer := f.must("POST", "/broker/search", `{"topic":"t","filter":[`+above+`]}`); answer["warnings"] != nil {
+		t.Errorf("with a usable value: %v", answer)
 	}
 }

@@ -535,6 +535,9 @@ paths:
         A message that does not decode has no fields, but can still be found by its key, headers and text. Without `decode`, a
         message with a Confluent header is decoded with the schema registered under its id, if the token may read that, and any
         other as JSON.
+
+        If the filter can use none of a field's values, `warnings` says why. A search without offsets that has read its whole
+        range and found nothing then gets 400 `bad_query`, as a query does.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/query_timeout_ms'
@@ -603,6 +606,7 @@ paths:
                   older: {type: integer, format: int64, description: 'messages below `from_offsets`, matching or not'}
                   fields: {type: object, additionalProperties: {type: integer, format: int64}, description: 'by field of the filter, how many of the scanned messages had it'}
                   unusable: {$ref: '#/components/schemas/UnusableCounts'}
+                  warnings: {type: array, items: {type: string}, description: 'only if a query would fail for the scanned values, with an example and what to write'}
                   newer: {type: integer, format: int64, description: 'messages from `to_offsets` on, matching or not'}
                   scanned: {type: integer, format: int64}
                   truncated: {type: boolean, description: part of the requested range has not been searched}

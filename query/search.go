@@ -123,6 +123,9 @@ func (s *Search) matchesRecord(d Decoder, record []byte) bool {
 	return e.matcher.all(e.q.filter, e.values)
 }
 
+// Check returns the *RequestError that a query would get for the values that the filter has seen.
+func (s *Search) Check() error { return s.Fields.check() }
+
 // Decode returns a value as JSON, or nil if that would be longer than most bytes.
 func (s *Search) Decode(value []byte, most int) ([]byte, error) {
 	if err := s.e.decoder.Decode(value, s.e.values); err != nil {

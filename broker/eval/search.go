@@ -55,6 +55,13 @@ func (e searchEvaluation) answer(t *Task, w *Worker) (_ []byte, err error) {
 	}
 	w.pool.scanned.Add(s.scanned)
 	s.out = t.appendDeleted(append(s.out, ']'))
+	if err := s.matcher.Check(); err != nil {
+		// With offsets it may be a page of a longer search, or a look at what is new, where all values can be odd ones.
+		if s.count == 0 && limit == "" && len(e.request.FromOffsets)+len(e.request.ToOffsets) == 0 {
+			return nil, err
+		}
+		s.out = appendStrings(append(s.out, `,"warnings":`...), []string{err.Error()})
+	}
 	return s.finish(limit), nil
 }
 

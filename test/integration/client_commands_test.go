@@ -87,7 +87,7 @@ func TestClientSearches(t *testing.T) {
 	mustBeSameLines(t, u.pipe("", "search t --oldest --limit 3 -o json"), u.pipe("", "consume t --limit 3 -o json"))
 	u.shows("search t hay --limit 1", "^PARTITION .* x hay stopped at --limit 1")
 	u.shows("search t needle", "^no message matches$")
-	u.shows("search t --field id=007", `"id" has the wrong type in 1 of`)
+	u.refuses("search t --field id=007", 1, "no value of id is usable")
 	u.refuses("search t --field id", 2, "NAME=VALUE")
 	u.refuses("search t --key \xff", 2, "not UTF-8")
 	u.refuses("search none", 4, "unknown_topic")

@@ -127,7 +127,7 @@ func TestMessagesSearched(t *testing.T) {
 		p.sees("All were searched.")
 	}
 	p.view("#/messages/searched?in=field&name=user.id&test=gt&for=10")
-	p.sees("0 matches in 20,003 messages. All were searched. Some have the wrong type")
+	p.sees("no value of user.id is usable")
 	p.view("#/messages/searched?for=NEEDLE")
 	p.sees("0 matches")
 	p.fill("Case", "any")

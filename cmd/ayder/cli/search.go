@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"regexp"
 	"slices"
@@ -32,7 +33,10 @@ type searchRequest struct {
 	ToTsMs    *uint64         `json:"to_ts_ms,omitempty"`
 	Lateness  *int64          `json:"allowed_lateness_ms,omitempty"`
 
-	unusable map[string]int // of all responses so far
+	// Of all responses so far:
+	unusable map[string]int
+	warning  string // the last one
+	usable   bool   // one has scanned messages without a warning
 }
 
 type condition map[string]any
@@ -164,6 +168,9 @@ func (s *session) search(r *searchRequest, limit uint, format string) error {
 		found, more, err := s.searchNextPage(r, format, show)
 		left -= found
 		if err == nil && !more && left == limit {
+			if r.warning != "" && !r.usable { // as the server says if one request is enough
+				return errors.New(r.warning)
+			}
 			s.notice("no message matches")
 		}
 		if err != nil || !more {
@@ -184,7 +191,9 @@ func (s *session) searchNextPage(r *searchRequest, format string, show printer) 
 		searchRequest
 		Messages  []match
 		Truncated bool
+		Scanned   uint64
 		Unusable  map[string]int
+		Warnings  []string
 		Deleted   []string `json:"deleted_topics"`
 	}
 	body, _, err := s.client.do(s.ctx, q)
@@ -195,6 +204,8 @@ func (s *session) searchNextPage(r *searchRequest, format string, show printer) 
 	for field, n := range answer.Unusable {
 		r.unusable[field] += n
 	}
+	r.warning = cmp.Or(strings.Join(answer.Warnings, "; "), r.warning)
+	r.usable = r.usable || (answer.Scanned > 0 && answer.Warnings == nil)
 	if r.Order == "oldest" {
 		r.From = answer.To
 	} else {

@@ -173,7 +173,8 @@ class MessageList {
     const found = filtered ? `${plural(n, 'match', 'matches')} in ${plural(span(page), 'message')}` : plural(n, 'message');
     const beside = [page.newer && `${count(page.newer)} newer`, page.older && `${count(page.older)} older`].filter(Boolean).join(' and ');
     const rest = beside ? ` ${beside}${filtered ? ' not searched' : ''}.` : filtered ? ' All were searched.' : '';
-    const doubt = page.unusable ? ' Some have the wrong type in this field, such as text in place of a number.' : '';
+    const doubt = page.warning && !n ? ` In some or all of them, ${page.warning}.`
+      : page.unusable ? ' Some have the wrong type in this field, such as text in place of a number.' : '';
     text(this.state, `${job?.live ? 'Live: ' : ''}${found}${n > 1 ? `, ${this.oldestFirst ? 'oldest' : 'newest'} first` : ''}.${rest}${doubt}`);
   }
 }

@@ -1,5 +1,5 @@
 // Finding messages. A page holds every match between two sets of offsets, so it can be continued at either end:
-// {messages, from, to, older, newer, topicID, unusable}. Its messages are newest first.
+// {messages, from, to, older, newer, topicID, unusable, warning}. Its messages are newest first.
 
 import { post } from './api.js';
 
@@ -22,7 +22,7 @@ export async function collect(request, { order, from, to }, signal, onStep = () 
     const part = {
       messages: order === 'newest' ? answer.messages : answer.messages.reverse(),
       from: answer.from_offsets, to: answer.to_offsets, older: answer.older, newer: answer.newer, topicID: answer.topic_id,
-      unusable: !!answer.unusable,
+      unusable: !!answer.unusable, warning: answer.warnings?.[0],
     };
     if (!page) page = part;
     else page = order === 'newest' ? joined(page, part) : joined(part, page);
@@ -39,8 +39,8 @@ export const touch = (newer, older) => Object.entries(newer.from).every(([p, fro
 
 // joined is two pages that touch, as one.
 export function joined(newer, older) {
-  const unusable = newer.unusable || older.unusable;
-  return { ...newer, unusable, messages: [...newer.messages, ...older.messages], from: { ...newer.from, ...older.from }, older: older.older };
+  const unusable = newer.unusable || older.unusable, warning = newer.warning ?? older.warning;
+  return { ...newer, unusable, warning, messages: [...newer.messages, ...older.messages], from: { ...newer.from, ...older.from }, older: older.older };
 }
 
 // trimmed is a page without its oldest messages.
