@@ -308,6 +308,9 @@ func (a *aggregation) accumulate(c int32, values []Value) {
 			}
 		case measureMin, measureMax:
 			v, e := &values[m.place], col.extremes.at(c)
+			if m.onMisrank != nil {
+				m.checkRank(v, &e.best)
+			}
 			if v.kind > Null && e.improves(m, v) {
 				s.setExtreme(e, extreme{a.keep(*v, e.best.text, i), a.arrivals})
 			}

@@ -19,8 +19,11 @@ type comparand struct {
 
 func (c *calculator) comparand(e *Expr) *comparand {
 	isMarker := e.Value.kind == String && !hasDigit(e.Value.text)
-	isCast := e.Op == "cast" && slices.Contains(strings.Split(textTypes, ","), string(e.Args[1].Value.text))
-	return &comparand{c.operand(e), e.Op == OpConstant, readQuoted(e.Value), isMarker, isCast, e}
+	return &comparand{c.operand(e), e.Op == OpConstant, readQuoted(e.Value), isMarker, e.isCastToText(), e}
+}
+
+func (e *Expr) isCastToText() bool {
+	return e.Op == "cast" && slices.Contains(strings.Split(textTypes, ","), string(e.Args[1].Value.text))
 }
 
 func (c *calculator) comparands(list []*Expr) []*comparand {

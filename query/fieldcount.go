@@ -72,7 +72,7 @@ func newFieldCounts(f *fieldSet, filter []condition, measures []measure) FieldCo
 			counts.at(m.place).summed = true
 		case measureMin, measureMax:
 			c := counts.at(m.place)
-			c.ranks = &rankCounts{expr: c.expr, isField: true}
+			c.ranks = &rankCounts{expr: c.expr, isField: true, asText: m.asText}
 		}
 	}
 	counts.noteOperands(filter)
@@ -128,13 +128,17 @@ func (counts FieldCounts) needTime(place int, dated bool) {
 	}
 }
 
-// restartRanks is for when a pipeline has closed a window.
-func (counts FieldCounts) restartRanks() {
-	for i := range counts {
-		if c := counts[i].ranks; c != nil {
-			c.restart()
+// withProse is like that of a Program, but nil if there is nothing to change.
+func (q *Query) withProse(counts FieldCounts) (changed *Query) {
+	for i, m := range q.measures {
+		if m.op.ranks() && counts.at(m.place).ranks.isProse() {
+			if changed == nil {
+				changed = q.withRules(nil)
+			}
+			changed.measures[i].asText = true
 		}
 	}
+	return changed
 }
 
 // note counts the values of a message. Only one that matched is measured.

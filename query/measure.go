@@ -55,6 +55,9 @@ type measure struct {
 	label []byte // `"name":`
 	rules *rules
 
+	asText    bool                 // it ranks times in text as other text
+	onMisrank func(v, best *Value) // see countMisranksByGroup; nil in a query
+
 	fromSQL  bool
 	rank     int     // of arg_min and arg_max: the place of the value to rank by
 	fraction float64 // of approx_quantile
@@ -73,6 +76,7 @@ func newCallMeasure(call *AggregateCall, places []int) measure {
 	if len(places) > 0 {
 		m.place, m.rank = places[0], places[len(places)-1]
 	}
+	m.asText = op.sign() != 0 && len(call.Args) > 0 && call.Args[len(call.Args)-1].isCastToText()
 	return m
 }
 
@@ -127,12 +131,12 @@ func (e *extreme) improves(m *measure, v *Value) bool {
 	}
 	if e.best.kind == String && (v.kind == Duration || v.kind == Time) { // versions without tags stored these as text
 		if d, ok := parseDuration(e.best.text); ok {
-			return m.rules.prefers(m.op.sign(), v, &d) > 0
+			return m.rules.prefers(m.op.sign(), v, &d, m.asText) > 0
 		} else if t, ok := parseTime(e.best.text); ok {
-			return m.rules.prefers(m.op.sign(), v, &t) > 0
+			return m.rules.prefers(m.op.sign(), v, &t, m.asText) > 0
 		}
 	}
-	return m.rules.prefers(m.op.sign(), v, &e.best) > 0
+	return m.rules.prefers(m.op.sign(), v, &e.best, m.asText) > 0
 }
 
 // merge adds what b has seen, which came later unless the arrivals say otherwise.

@@ -30,6 +30,9 @@ func (s *rankedValues) grow() { s.cells.push(rankedValue{}) }
 func (s *rankedValues) add(c int32, m *measure, values []Value, arrival uint64) {
 	shown, rank := &values[m.place], &values[m.rank]
 	at := s.cells.at(c)
+	if m.onMisrank != nil {
+		m.checkRank(rank, &at.rank)
+	}
 	if shown.kind <= Null || rank.kind <= Null || (at.rank.kind != Missing && !m.replaces(rank, arrival, at)) {
 		return
 	}
@@ -40,7 +43,7 @@ func (s *rankedValues) keep(v Value, own []byte) Value { return v.asStored(&s.di
 
 // replaces reports whether a message with that rank wins over the one in a cell.
 func (m *measure) replaces(rank *Value, arrival uint64, at *rankedValue) bool {
-	switch order := m.rules.prefers(m.op.sign(), rank, &at.rank); {
+	switch order := m.rules.prefers(m.op.sign(), rank, &at.rank, m.asText); {
 	case order != 0:
 		return order > 0
 	case m.op == measureArgMax && !m.rules.former():

@@ -51,6 +51,7 @@ func (q *Query) Operator() (Operator, error) {
 		o.groups = newAggregation(q)
 		o.groups.continuous, o.groups.textMax = true, rowBytesMax
 		o.groups.sharesCells = true
+		o.counted.countMisranksByGroup(q.measures)
 	}
 	return o, nil
 }
@@ -333,7 +334,6 @@ func (o *queryOperator) closeNext(emit func(Row)) {
 	}
 	emit(row)
 	a.closeNext()
-	o.counted.restartRanks()
 	o.worked = true
 }
 

@@ -166,7 +166,8 @@ type execution struct {
 	unread    int          // bytes of them
 }
 
-// Run evaluates the query over messages. An error is a *RequestError: the query cannot be answered for these messages.
+// Run evaluates the query over messages, which it may read twice. An error is a *RequestError: the query cannot be
+// answered for these messages.
 func (q *Query) Run(l Limits, messages iter.Seq[*Message]) (*Result, error) {
 	r := &execution{evaluator: newEvaluator(q), limits: l.within(q)}
 	r.files, _ = r.decoder.(FileDecoder)
@@ -192,6 +193,9 @@ func (q *Query) Run(l Limits, messages iter.Seq[*Message]) (*Result, error) {
 			r.result.Truncated = true
 			break
 		}
+	}
+	if again := q.withProse(r.result.Fields); again != nil && r.result.TruncatedBy != "time" {
+		return again.Run(l, messages)
 	}
 	return r.finish()
 }

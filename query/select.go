@@ -88,6 +88,7 @@ type SortKey struct {
 	Descending bool
 	NullsFirst bool
 	rules      *rules
+	asText     bool // times in text are ranked as other text
 }
 
 // Tables lists those of From, then those of Lookups.

@@ -33,6 +33,7 @@ func (s *Select) Compile(formats []Format) (*Program, error) {
 		p.WindowTime = logTime(0)
 	}
 	p.orderByLog()
+	p.markTextKeys()
 	ofRow := p.rowExprs()
 	for i, t := range p.Tables() {
 		var ofMessage []*Expr

@@ -54,6 +54,7 @@ func newSelectCounts(p *Program, tables []*LookupTable) *selectCounts {
 				bySlot[m.rank] = c.ranksOf(p, call.Args[len(call.Args)-1])
 			}
 			c.ofMeasures[i] = bySlot[m.rank]
+			c.ofMeasures[i].asText = m.asText
 		}
 	}
 	for _, l := range p.layouts[:len(p.From)] {
@@ -85,8 +86,8 @@ func (c *selectCounts) unusableByText() map[string]int {
 		all[text] = n.rows
 	}
 	for _, ranks := range c.rankList {
-		if ranks.outranked > 0 { // a sum may have counted the same ones
-			all[ranks.expr.Text] = max(all[ranks.expr.Text], ranks.outranked)
+		if n := ranks.unusable(); n > 0 { // a sum may have counted the same ones
+			all[ranks.expr.Text] = max(all[ranks.expr.Text], n)
 		}
 	}
 	for _, t := range c.tables {

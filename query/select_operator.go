@@ -23,6 +23,7 @@ func (p *Program) Operator(tables []*LookupTable) (Operator, error) {
 		o.groups = newAggregation(p.query)
 		o.groups.continuous, o.groups.sharesCells = true, true
 		o.closed = newClosedRows(p, counts)
+		counts.countMisranksByGroup(p)
 	}
 	if p.join != nil {
 		o.started, o.newest = true, -timeMsMax // a state with cells must have a time

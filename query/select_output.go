@@ -60,8 +60,8 @@ func newProjection(p *Program, calc *calculator) *projection {
 		}
 		o.columns = append(o.columns, column)
 	}
-	for _, k := range p.Order {
-		o.order = append(o.order, calc.sortKey(p, k.Expr))
+	for i := range p.Order {
+		o.order = append(o.order, calc.sortKey(p, i))
 	}
 	return o
 }

@@ -37,6 +37,10 @@ const rankedBytesFirst = 16 << 10
 // those of NewTables, filled. The error is a *RequestError, or that of Limits.Stream.
 func (p *Program) Run(l Limits, tables []*LookupTable, sources ...iter.Seq[*Message]) (*Rows, error) {
 	r, err := p.run(l, tables, sources, nil)
+	for err == errProse {
+		p = p.withProse(r.sql.counts)
+		r, err = p.run(l, tables, sources, nil)
+	}
 	if err == nil && r.out.dropped && !r.gaveUp() && r.result.TruncatedBy != "time" {
 		r, err = p.run(l, tables, sources, &rehearsal{r.out, r.lateness})
 	}
@@ -356,11 +360,14 @@ func (r *selectRun) finish() error {
 		return err
 	}
 	if r.groups != nil {
+		if err := r.checkProse(); err != nil { // before their rows are streamed
+			return err
+		}
 		if err := r.showGroups(); err != nil {
 			return err
 		}
 	}
-	if err := cmp.Or(r.checkTexts(), r.sql.counts.check()); err != nil || r.gaveUp() {
+	if err := cmp.Or(r.checkTexts(), r.checkProse(), r.sql.counts.check()); err != nil || r.gaveUp() {
 		return err
 	}
 	return r.writeRanked()

@@ -2,6 +2,7 @@ package query
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 )
@@ -72,8 +73,22 @@ func (p *Program) passesField(e *Expr) bool {
 	return e.Op == OpField
 }
 
+// markTextKeys finds the terms of ORDER BY that the statement has cast to text.
+func (p *Program) markTextKeys() {
+	p.Order = slices.Clone(p.Order)
+	for i, k := range p.Order {
+		e := k.Expr
+		if e.Op == OpGroup {
+			e = p.Groups[e.Index].Expr
+		} else if e.Op == OpAggregate && len(p.Aggregates[e.Index].Args) > 0 {
+			e = p.Aggregates[e.Index].Args[0]
+		}
+		p.Order[i].asText = e.isCastToText()
+	}
+}
+
 // usesBytes is about what they hold.
-func (s *selectUses) usesBytes() int { return 128*len(s.useList) + 768*len(s.rankList) }
+func (s *selectUses) usesBytes() int { return 128*len(s.useList) + 1024*len(s.rankList) }
 
 // restartRanks is for when a pipeline has closed a window.
 func (s *selectUses) restartRanks() {
@@ -92,18 +107,49 @@ func (p *Program) newCalculator(values []Value, slot func(leaf *Expr) int, count
 	return c
 }
 
-// sortKey compiles a term of ORDER BY.
-func (c *calculator) sortKey(p *Program, e *Expr) func() *Value {
+// sortKey compiles the i-th term of ORDER BY.
+func (c *calculator) sortKey(p *Program, i int) func() *Value {
+	e := p.Order[i].Expr
 	value := c.value(e)
 	if e.Op == OpMeta && e.Name != MetaKey { // it has one type
 		return value
 	}
 	ranks := c.uses.ranksOf(p, e)
+	ranks.asText = p.Order[i].asText
+	ranks.breaksTies = p.Order[0].Expr != e
 	return func() *Value {
 		v := value()
 		ranks.note(v)
 		return v
 	}
+}
+
+// errProse ends a run that has taken a column of text for one of times. See withProse.
+var errProse = errors.New("a column is to be ranked as text")
+
+func (r *selectRun) checkProse() error {
+	if r.out.streamed || r.result.TruncatedBy == "time" ||
+		!slices.ContainsFunc(r.sql.counts.rankList, (*rankCounts).isProse) {
+		return nil
+	}
+	return errProse
+}
+
+// withProse returns a copy that ranks as text what these counts have shown to be that. A run cannot change its mind
+// on the way, since it has dropped the values that lost.
+func (p *Program) withProse(c *selectCounts) *Program {
+	p = p.withRules(nil)
+	for i, ranks := range c.ofMeasures {
+		if ranks != nil && ranks.isProse() {
+			p.query.measures[i].asText = true
+		}
+	}
+	for i, k := range p.Order {
+		if ranks := c.ranks[k.Expr]; ranks != nil && ranks.isProse() {
+			p.Order[i].asText = true
+		}
+	}
+	return p
 }
 
 // outranks reports whether an aggregate of a query has found only unusable values in these cells, of which it shows v.
@@ -164,10 +210,11 @@ func (c *selectCounts) unusableWarnings() (list []string) {
 		}
 	}
 	for _, ranks := range c.rankList {
-		if ranks.outranked > 0 {
-			reason, _ := ranks.reason()
-			reasons[ranks.expr.Text] = cmp.Or(reasons[ranks.expr.Text], reason)
+		reason := ranks.misrank
+		if ranks.unusable() > 0 {
+			reason, _ = ranks.reason()
 		}
+		reasons[ranks.expr.Text] = cmp.Or(reasons[ranks.expr.Text], reason)
 		if err := ranks.checkSpelling(); err != nil {
 			list = append(list, err.Error())
 		}

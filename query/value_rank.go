@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"slices"
+	"strings"
 
 	"ayder/internal/jsonscan"
 )
@@ -65,7 +67,8 @@ func areSpeltAlike(a, b []byte) bool {
 }
 
 // prefers is positive if v wins over w, of which neither is null. sign is 1 if the larger wins, and -1 if the smaller.
-func (r *rules) prefers(sign int, v, w *Value) int {
+// asText takes no text for a time.
+func (r *rules) prefers(sign int, v, w *Value, asText bool) int {
 	switch {
 	case v.kind == Int && w.kind == Int:
 		return sign * cmp.Compare(v.Int(), w.Int())
@@ -76,7 +79,7 @@ func (r *rules) prefers(sign int, v, w *Value) int {
 	case r.former():
 		return sign * v.Order(*w)
 	case v.kind != String || w.kind != String:
-	case !mayBeTime(v.text) && !mayBeTime(w.text):
+	case asText, !mayBeTime(v.text) && !mayBeTime(w.text):
 		return sign * orderWords(v.text, w.text)
 	case areSpeltAlike(v.text, w.text): // it is enough that the winner is a time
 		order, winner := sign*bytes.Compare(v.text, w.text), w
@@ -107,9 +110,9 @@ func (r *rules) prefers(sign int, v, w *Value) int {
 // compare is negative if v comes before w, of which neither is null.
 func (k *SortKey) compare(v, w *Value) int {
 	if k.Descending {
-		return -k.rules.prefers(1, v, w)
+		return -k.rules.prefers(1, v, w, k.asText)
 	}
-	return -k.rules.prefers(-1, v, w)
+	return -k.rules.prefers(-1, v, w, k.asText)
 }
 
 // orderWords goes by bytes, except that a time of day such as 8:00 stands where 08:00 would.
@@ -172,6 +175,12 @@ type rankCounts struct {
 	expr    *Expr
 	isField bool // else the statement has made its text, and means text
 
+	asText     bool // times in text count as other text
+	breaksTies bool // it is a later term of ORDER BY, where whole numbers in quotes are ids
+	byGroup    bool // of a pipeline's aggregate, which counts its unusable values itself
+
+	misrank string // the reason for the first of those
+
 	top       rankClass
 	leading   int // values of that class
 	outranked int
@@ -180,16 +189,21 @@ type rankCounts struct {
 	examples [numberClass + 1]Value
 
 	// Of the texts:
-	numerals, withDigits, otherDates int
-	empty                            int // which is how CSV and forms leave a field out
-	numeral, withDigit, otherDate    Value
-	wholeDigits                      int  // of the first numeral
-	misordered                       bool // numerals differ in that, or have a sign
+	numerals, likeDates, otherDates int
+	empty                           int // which is how CSV and forms leave a field out
+	numeral, likeDate, otherDate    Value
+	wholeDigits                     int      // of the first numeral
+	misordered                      bool     // numerals differ in that, or have a sign
+	fractions                       bool     // some numerals are not just digits
+	words                           []string // the first that differ, of the rest
 }
+
+// markersMax is how many words such as "N/A" may stand for no value in a column of times.
+const markersMax = 3
 
 func (c *rankCounts) note(v *Value) {
 	class := classesOfKinds[v.kind]
-	if v.kind == String || v.kind == JSON {
+	if (v.kind == String && !c.asText) || v.kind == JSON {
 		class = classOf(v)
 	}
 	switch {
@@ -228,27 +242,76 @@ func (v *Value) setShort(to *Value) {
 func (c *rankCounts) noteText(v *Value) {
 	switch {
 	case len(v.text) > timeBytesMax:
+		c.noteWord(v.text[:timeBytesMax])
 		return
 	case len(v.text) == 0:
 		c.empty++
 	case v.text[0] <= '9' && numeral(v.text):
 		noteExample(&c.numerals, &c.numeral, v)
-		digits := (&timeReader{left: v.text}).digits()
-		if v.text[0] == '+' || (v.text[0] == '0' && digits > 1) { // a phone number or a code
+		digits, isNumber := wholeDigits(v.text)
+		if !isNumber {
 			break
 		}
+		c.fractions = c.fractions || digits < len(v.text)
 		c.wholeDigits = cmp.Or(c.wholeDigits, digits)
 		c.misordered = c.misordered || digits != c.wholeDigits || digits == 0
 	case isOtherDate(v.text):
 		noteExample(&c.otherDates, &c.otherDate, v)
-	}
-	if c.top >= timeClass && hasDigit(v.text) {
-		noteExample(&c.withDigits, &c.withDigit, v)
+	case isLikeDate(v.text):
+		noteExample(&c.likeDates, &c.likeDate, v)
+	default:
+		c.noteWord(v.text)
 	}
 }
 
-// restart lets another class lead, so that one stray number does not count against a pipeline's text for ever.
+// wholeDigits counts those that a numeral begins with. It is no number if it is a phone number or a code.
+func wholeDigits(text []byte) (n int, isNumber bool) {
+	n = (&timeReader{left: text}).digits()
+	return n, len(text) > 0 && text[0] <= '9' && text[0] != '+' && (text[0] != '0' || n == 1)
+}
+
+// isLikeDate reports whether text may be a time in a spelling that nothing here knows.
+func isLikeDate(text []byte) bool {
+	if n := (&timeReader{left: text}).digits(); n > 0 {
+		return n < len(text) && strings.IndexByte("-/.:T", text[n]) >= 0
+	}
+	return text[len(text)-1] < 'a' && beginsLikeMonthOrDay(text) && hasDigit(text)
+}
+
+func (c *rankCounts) noteWord(text []byte) {
+	if len(c.words) > markersMax {
+		return
+	}
+	for _, word := range c.words {
+		if word == string(text) {
+			return
+		}
+	}
+	c.words = append(c.words, string(text))
+}
+
+// misspelt is how many of the texts may be times that lack a conversion.
+func (c *rankCounts) misspelt() int { return c.numerals + c.otherDates + c.likeDates }
+
+// isProse reports whether times in text have outranked a column that is mostly other text, and not just markers.
+func (c *rankCounts) isProse() bool {
+	others := c.all[timeClass] + c.misspelt()
+	isMarker := func(word string) bool { return !hasDigit([]byte(word)) }
+	return c.top == timeClass && c.examples[timeClass].kind == String &&
+		c.all[timeClass]+c.all[textClass]-c.empty > 2*others &&
+		(len(c.words) > markersMax || !slices.ContainsFunc(c.words, isMarker))
+}
+
+// restart lets another class lead, since each window of a pipeline is sorted by itself.
 func (c *rankCounts) restart() { c.top, c.leading = noClass, 0 }
+
+// unusable is how many values were outranked, unless each group counts its own.
+func (c *rankCounts) unusable() int {
+	if c.byGroup {
+		return 0
+	}
+	return c.outranked
+}
 
 // reason is for the values that were outranked, of which it also returns how many lack only a conversion.
 func (c *rankCounts) reason() (text string, convertible int) {
@@ -259,10 +322,14 @@ func (c *rankCounts) reason() (text string, convertible int) {
 	case top == numberClass && next == timeClass:
 		return fmt.Sprintf("%s is a time among numbers: write CAST(%s AS TIMESTAMP)",
 			example(&c.examples[next]), c.expr.Text), c.all[next]
-	case top == timeClass && c.otherDates > 0:
-		return explain(c.expr, &c.otherDate, 't'), max(c.otherDates, c.withDigits)
-	case top == timeClass && c.withDigits > 0:
-		return explain(c.expr, &c.withDigit, 't'), c.withDigits
+	case top == timeClass && c.misspelt() > 0:
+		v := &c.numeral
+		if c.otherDates > 0 {
+			v = &c.otherDate
+		} else if c.likeDates > 0 {
+			v = &c.likeDate
+		}
+		return explain(c.expr, v, 't'), c.misspelt()
 	}
 	return fmt.Sprintf("%s cannot be ranked with %s", example(&c.examples[next]), example(&c.examples[top])), 0
 }
@@ -286,12 +353,8 @@ func (c *rankCounts) check() error {
 	}
 	switch reason, convertible := c.reason(); {
 	case others > oddValuesMax && c.leading < (others+c.leading)/oddValuesMax: // it is the highest class that is odd
-		asText := "CAST(" + name + " AS VARCHAR)"
-		if c.top == timeClass { // which would still be times
-			asText = "'_' || " + name
-		}
-		return exprError(c.expr, "%d of %d values of %s are unusable: %s; write %s to rank them all as text, "+
-			"or TRY_CAST to leave the others out", c.outranked, all, name, reason, asText)
+		return exprError(c.expr, "%d of %d values of %s are unusable: %s; write CAST(%[3]s AS VARCHAR) to rank them "+
+			"all as text, or TRY_CAST to leave the others out", c.outranked, all, name, reason)
 	case areMany(convertible, all-c.empty):
 		return exprError(c.expr, "%d of %d values of %s are unusable: %s", c.outranked, all, name, reason)
 	}
@@ -305,7 +368,7 @@ func (c *rankCounts) checkSpelling() error {
 	case !c.isField || top != textClass:
 	case c.otherDates > half:
 		return exprError(c.expr, "%s would be ranked by its bytes: %s", c.expr.Text, explain(c.expr, &c.otherDate, 't'))
-	case c.numerals > half && c.misordered:
+	case c.numerals > half && c.misordered && (c.fractions || !c.breaksTies):
 		return exprError(c.expr, "%s has numbers in quotes, such as %s, and as text \"9\" is above \"10\": "+
 			"write CAST(%[1]s AS DOUBLE), or CAST(%[1]s AS VARCHAR) if it is text", c.expr.Text, example(&c.numeral))
 	}

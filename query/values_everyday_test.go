@@ -47,7 +47,6 @@ func TestEverydayTextIsNotRefused(t *testing.T) {
 		{"SELECT max(v) AS v FROM t", `"+4915112345";"+1555123"`, `{"v":"+4915112345"}|`},
 		{"SELECT max(v) AS v FROM t", `"0301234";"089123456"`, `{"v":"089123456"}|`},
 		{"SELECT max(v) AS v FROM t", `"12-34-5678";"10-01-0042"`, `{"v":"12-34-5678"}|`},
-		{"SELECT max(v) FROM t", repeated(`"note 1"`, 30) + `"2024-03-10"`, "error: …'_' || v to rank them all…"},
 		{`"aggregate":{"measures":[{"op":"max","field":"v"}]}`, `"10115";"94107"`, `…"94107"}],"fields":{"v":2}`},
 
 		{"SELECT id FROM t WHERE v > '25:00'", `"8:00";"26:30"`, `{"id":1}|`},
@@ -99,5 +98,50 @@ func TestANewPipelineRefusesTheConstantsThatFailAQuery(t *testing.T) {
 	}
 	checkOutcomes(t, []valueCase{
 		{"SELECT id FROM t WHERE _time >= '1710057600000' AND date(_time) NOT LIKE '2024'", "1", `{"id":0}|`},
+	})
+}
+
+func TestADateAmongNotesIsText(t *testing.T) {
+	const (
+		notes   = `"call back";"2024-03-10";"paid";"";"urgent";"1 box is open"`
+		highest = `"aggregate":{"measures":[{"op":"max","field":"v"}]}`
+		date    = `"2024-03-10"`
+	)
+	checkOutcomes(t, []valueCase{
+		{"SELECT min(v) AS a, max(v) AS b, arg_max(id, v) AS c FROM t", notes, `{"a":"","b":"urgent","c":4}|`},
+		{"SELECT max(v) AS v FROM t", repeated(`"note 1"`, 30) + date, `{"v":"note 1"}|`},
+		{"SELECT id FROM t ORDER BY v LIMIT 3", notes, `{"id":3}{"id":5}{"id":1}|`},
+		{"SELECT id FROM t ORDER BY v DESC LIMIT 1", repeated(notes, 50) + `"zoo"`, `{"id":300}|`},
+		{"SELECT v FROM t GROUP BY v ORDER BY v DESC LIMIT 1", notes, `{"v":"urgent"}|`},
+		{"SELECT max(v) AS v FROM t GROUP BY id ORDER BY 1 DESC LIMIT 1", notes, `{"v":"urgent"}|`},
+		{
+			"SELECT max(r.v) AS v FROM t l JOIN t r ON l.id = r.id AND r._time BETWEEN l._time AND " +
+				"l._time + INTERVAL '1s'", notes,
+			`{"v":"urgent"}|`,
+		},
+		{highest, notes, `…"max_v":"urgent"}],"fields":{"v":6}`},
+		{"SELECT max(v::VARCHAR) AS v FROM t", date + `;"N/A"`, `{"v":"N/A"}|`},
+		{"SELECT v::VARCHAR AS v FROM t GROUP BY 1 ORDER BY 1 DESC LIMIT 1", date + `;"N/A"`, `{"v":"N/A"}|`},
+
+		// Markers and times in other spellings are no notes, wherever they stand.
+		{"SELECT max(v) AS v FROM t", repeated(`"N/A";"none"`, 3) + date, `{"v":"2024-03-10"}|…in 6 rows…`},
+		{"SELECT max(v) FROM t", repeated(`"N/A"`, 30) + date, "error: …CAST(v AS VARCHAR) to rank them all…"},
+		{"SELECT max(v) FROM t", repeated(`"15/03/2024"`, 3) + date, "error: …strptime…"},
+		{"SELECT max(v) FROM t", repeated(`"2024.03.15 8h"`, 3) + date, "error: …strptime…"},
+		{"SELECT max(v) FROM t", repeated(`"1710057600"`, 3) + date, "error: …to_timestamp…"},
+		{"SELECT max(v) FROM t", repeated(`"March 15th, 2024"`, 3) + date, "error: …strptime…"},
+	})
+}
+
+func TestIdsInQuotesBreakTiesAsText(t *testing.T) {
+	checkOutcomes(t, []valueCase{
+		{
+			"SELECT v, count(*) AS n FROM t GROUP BY v ORDER BY n DESC, v", `"9";"10";"7";"7"`,
+			`{"v":"7","n":2}{"v":"10","n":1}{"v":"9","n":1}|`,
+		},
+		{"SELECT id FROM t ORDER BY _time, v", `"9";"10"`, `{"id":1}{"id":0}|`},
+		{"SELECT id FROM t ORDER BY v, id, v", `"9";"10"`, "error: v has numbers in quotes…"},
+		{"SELECT id FROM t ORDER BY _time, v", `"9.5";"10.5"`, "error: v has numbers in quotes…"},
+		{"SELECT id FROM t ORDER BY _time, v", `"15/03/2024"`, "error: …ranked by its bytes…"},
 	})
 }

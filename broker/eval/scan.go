@@ -83,6 +83,7 @@ type scan struct {
 func (s *scan) all() iter.Seq[*query.Message] {
 	return func(yield func(*query.Message) bool) {
 		var m query.Message
+		s.rewind()
 		for more := true; more; {
 			more = false
 			for i := range s.extents {
