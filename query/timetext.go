@@ -235,17 +235,26 @@ func isOtherDate(text []byte) bool {
 	return text[len(text)-1] < 'a' && beginsLikeMonthOrDay(text) && otherDate().Match(text)
 }
 
+// beginsLikeMonthOrDay reports whether the first word is such a name, or at least three of its first letters.
 func beginsLikeMonthOrDay(text []byte) bool {
-	if len(text) < 3 {
-		return false
+	const names = "|january|february|march|april|may|june|july|august|september|october|november|december" +
+		"|monday|tuesday|wednesday|thursday|friday|saturday|sunday"
+	word := append(make([]byte, 0, len("|september")+1), '|')
+	for _, c := range text[:min(len(text), cap(word)-1)] {
+		if c|0x20-'a' >= 26 {
+			break
+		}
+		word = append(word, c|0x20)
 	}
-	first := [...]byte{text[0] | 0x20, text[1] | 0x20, text[2] | 0x20}
-	return strings.Contains(monthNames+"|"+weekdayNames, string(first[:]))
+	return len(word) >= len("|jan") && strings.Contains(names, string(word))
 }
 
 // mayMeanTime tells text that may be a time in some spelling from a word such as "v2", which just differs from each.
 func mayMeanTime(text []byte) bool {
-	word, _, _ := bytes.Cut(text[:min(len(text), timeBytesMax)], []byte(" "))
+	word, rest, _ := bytes.Cut(text[:min(len(text), timeBytesMax)], []byte(" "))
+	if len(rest) > len("am") && rest[0] > '9' && numeral(word) { // "12 Main St"
+		return beginsLikeMonthOrDay(rest)
+	}
 	return hasDigit(text) &&
 		(len(bytes.Trim(word, "0123456789-/.:,+TZ")) == 0 || beginsLikeMonthOrDay(text) || isOtherDate(text))
 }

@@ -198,8 +198,10 @@ type rankCounts struct {
 	words                           []string // the first that differ, of the rest
 }
 
-// markersMax is how many words such as "N/A" may stand for no value in a column of times.
-const markersMax = 3
+const (
+	markersMax     = 3 // different words such as "N/A" that may stand for no value in a column
+	phoneDigitsMin = 7
+)
 
 func (c *rankCounts) note(v *Value) {
 	class := classesOfKinds[v.kind]
@@ -267,7 +269,13 @@ func (c *rankCounts) noteText(v *Value) {
 // wholeDigits counts those that a numeral begins with. It is no number if it is a phone number or a code.
 func wholeDigits(text []byte) (n int, isNumber bool) {
 	n = (&timeReader{left: text}).digits()
-	return n, len(text) > 0 && text[0] <= '9' && text[0] != '+' && (text[0] != '0' || n == 1)
+	switch {
+	case len(text) == 0 || text[0] > '9':
+		return 0, false
+	case text[0] == '+':
+		return 0, len(text) <= phoneDigitsMin || bytes.IndexByte(text, '.') >= 0
+	}
+	return n, text[0] != '0' || n == 1 || n < len(text)
 }
 
 // isLikeDate reports whether text may be a time in a spelling that nothing here knows.
@@ -296,10 +304,14 @@ func (c *rankCounts) misspelt() int { return c.numerals + c.otherDates + c.likeD
 // isProse reports whether times in text have outranked a column that is mostly other text, and not just markers.
 func (c *rankCounts) isProse() bool {
 	others := c.all[timeClass] + c.misspelt()
-	isMarker := func(word string) bool { return !hasDigit([]byte(word)) }
 	return c.top == timeClass && c.examples[timeClass].kind == String &&
-		c.all[timeClass]+c.all[textClass]-c.empty > 2*others &&
-		(len(c.words) > markersMax || !slices.ContainsFunc(c.words, isMarker))
+		c.all[timeClass]+c.all[textClass]-c.empty > 2*others && !c.hasOnlyMarkers()
+}
+
+// hasOnlyMarkers reports whether the texts that are like no number and no date may all stand for no value.
+func (c *rankCounts) hasOnlyMarkers() bool {
+	isMarker := func(word string) bool { return !hasDigit([]byte(word)) }
+	return len(c.words) <= markersMax && slices.ContainsFunc(c.words, isMarker)
 }
 
 // restart lets another class lead, since each window of a pipeline is sorted by itself.
@@ -364,11 +376,15 @@ func (c *rankCounts) check() error {
 // checkSpelling finds a field of dates or numbers in text whose bytes have another order.
 func (c *rankCounts) checkSpelling() error {
 	top, _ := c.classes()
-	switch half := (c.all[textClass] - c.empty) / 2; {
+	few := (c.all[textClass] - c.empty) / 2
+	if c.hasOnlyMarkers() {
+		few = (c.all[textClass] - c.empty) / oddValuesMax
+	}
+	switch {
 	case !c.isField || top != textClass:
-	case c.otherDates > half:
+	case c.otherDates > few:
 		return exprError(c.expr, "%s would be ranked by its bytes: %s", c.expr.Text, explain(c.expr, &c.otherDate, 't'))
-	case c.numerals > half && c.misordered && (c.fractions || !c.breaksTies):
+	case c.numerals > few && c.misordered && (c.fractions || !c.breaksTies):
 		return exprError(c.expr, "%s has numbers in quotes, such as %s, and as text \"9\" is above \"10\": "+
 			"write CAST(%[1]s AS DOUBLE), or CAST(%[1]s AS VARCHAR) if it is text", c.expr.Text, example(&c.numeral))
 	}

@@ -145,3 +145,29 @@ func TestIdsInQuotesBreakTiesAsText(t *testing.T) {
 		{"SELECT id FROM t ORDER BY _time, v", `"15/03/2024"`, "error: …ranked by its bytes…"},
 	})
 }
+
+func TestSignsAndMarkersDoNotHideNumbersInQuotes(t *testing.T) {
+	const highest, refused = "SELECT max(v) AS v FROM t", "error: v has numbers in quotes…"
+	checkOutcomes(t, []valueCase{
+		{highest, `"+9.5";"+10.5"`, refused},
+		{highest, `"+9";"+12"`, refused},
+		{highest, `"09.5";"100.5";"20.5"`, refused},
+		{highest, `"9.5";"10.5";"N/A";"N/A";"N/A"`, refused},
+		{highest, `"15/03/2024";"01/04/2024";"-";"-"`, "error: v would be ranked by its bytes…"},
+		{highest, repeated(`"open";"shut"`, 15) + `"9";"10"`, `{"v":"shut"}|`},
+		{highest, `"9";"10";"ann";"bob";"cy";"di"`, `{"v":"di"}|`},
+	})
+}
+
+func TestNamesAndAddressesAreNoDates(t *testing.T) {
+	const places = `"Marketing 2";"12 Main St";"Deck 5";"2024-03-10"`
+	checkOutcomes(t, []valueCase{
+		{"SELECT id FROM t WHERE v <> '2024-03-10'", places, `{"id":0}{"id":1}{"id":2}|`},
+		{"SELECT id FROM t WHERE v <> 'Deck 5'", places, `{"id":0}{"id":1}{"id":3}|`},
+		{"SELECT id FROM t WHERE v <> '12 Main St'", places, `{"id":0}{"id":2}{"id":3}|`},
+		{"SELECT max(v) AS v FROM t", places, `{"v":"Marketing 2"}|`},
+		{"SELECT id FROM t WHERE v = '10 March'", `"2024-03-10"`, "error: …is not a time…"},
+		{"SELECT id FROM t WHERE v = 'Sept 5'", `"2024-09-05"`, "error: …is not a time…"},
+		{"SELECT id FROM t WHERE v = '20240310 0800'", `"2024-03-10"`, "error: …is not a time…"},
+	})
+}
