@@ -89,8 +89,9 @@ func TestASearchSaysThatItCouldUseNoValue(t *testing.T) {
 			t.Errorf("%s: %v", members, answer)
 		}
 	}
-	f.must("POST", "/broker/topics/t/produce-ndjson", `{"price":1}`)
-	if answer := f.must("POST", "/broker/search", `{"topic":"t","filter":[`+above+`]}`); answer["warnings"] != nil {
-		t.Errorf("with a usable value: %v", answer)
+	f.must("POST", "/broker/topics/t/produce-ndjson", `{"price":1}`+"\n"+`{"price":2}`)
+	answer := f.expect(200, "POST", "/broker/search", `{"topic":"t","filter":[`+above+`]}`)
+	if answer["warnings"] != nil {
+		t.Errorf("with usable values: %v", answer)
 	}
 }

@@ -536,7 +536,7 @@ paths:
         message with a Confluent header is decoded with the schema registered under its id, if the token may read that, and any
         other as JSON.
 
-        If the filter can use none of a field's values, `warnings` says why. A search without offsets that has read its whole
+        If a field's unusable values are more than odd ones, `warnings` says why. A search without offsets that has read its whole
         range and found nothing then gets 400 `bad_query`, as a query does.
       x-role: read
       parameters:

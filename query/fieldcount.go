@@ -16,6 +16,7 @@ type fieldCount struct {
 	expr     *Expr       // its name, for errors
 	compared bool        // by the filter
 	ordered  bool        // by one of its conditions
+	alone    bool        // the filter looks at nothing else
 	summed   bool        // by sum or avg
 	ranks    *rankCounts // of min and max; may be nil
 	operands mix         // that the filter compares it with
@@ -65,6 +66,8 @@ func newFieldCounts(f *fieldSet, filter []condition, measures []measure) FieldCo
 		counts[i].named, counts[i].expr = field, &Expr{Op: OpField, Text: field.name}
 		counts[i].declared = slices.Contains(f.times, field.place)
 		counts[i].asTime.doubtsDays = counts[i].declared
+		readsOther := func(c *condition) bool { return c.part != partField || c.place != field.place }
+		counts[i].alone = !(&condition{op: opAll, inner: filter}).has(readsOther)
 	}
 	for _, m := range measures {
 		switch m.op {
@@ -204,7 +207,9 @@ func (c *fieldCount) fitsFilter(v *Value) bool {
 	default:
 		u.refuseFor(c.expr, v, "is a number, but the filter compares it with text: leave out the quotes there")
 	}
-	u.convertible = 0 // another condition may exclude its message anyway
+	if !c.alone { // another condition may exclude its message anyway
+		u.convertible = 0
+	}
 	return false
 }
 

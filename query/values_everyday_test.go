@@ -171,3 +171,11 @@ func TestNamesAndAddressesAreNoDates(t *testing.T) {
 		{"SELECT id FROM t WHERE v = '20240310 0800'", `"2024-03-10"`, "error: …is not a time…"},
 	})
 }
+
+func TestOneNumberDoesNotExcuseAFilterOnNumbersInQuotes(t *testing.T) {
+	const above, prices = `{"field":"v","op":"gt","value":10}`, `"9.5";"10.5";0`
+	checkOutcomes(t, []valueCase{
+		{`"filter":[` + above + `]`, prices, "error: 2 of 3 values of v are unusable…"},
+		{`"filter":[{"field":"id","op":"eq","value":2},` + above + `]`, prices, `"rows":[],…`},
+	})
+}

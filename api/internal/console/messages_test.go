@@ -127,7 +127,12 @@ func TestMessagesSearched(t *testing.T) {
 		p.sees("All were searched.")
 	}
 	p.view("#/messages/searched?in=field&name=user.id&test=gt&for=10")
-	p.sees("no value of user.id is usable")
+	p.sees("0 matches in 20,003 messages. All were searched. Some have the wrong type")
+	post(t, s, "/broker/topics/quoted/produce-ndjson", `{"price":"12.5"}`)
+	p.view("#/messages/quoted?in=field&name=price&test=gt&for=10")
+	p.sees("No value of price is usable")
+	p.view("#/messages/quoted?in=field&name=price&test=gt&for=10&start=offset")
+	p.sees("In some or all of them, no value of price is usable")
 	p.view("#/messages/searched?for=NEEDLE")
 	p.sees("0 matches")
 	p.fill("Case", "any")
