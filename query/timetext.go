@@ -235,18 +235,28 @@ func isOtherDate(text []byte) bool {
 	return text[len(text)-1] < 'a' && beginsLikeMonthOrDay(text) && otherDate().Match(text)
 }
 
+// fullNames are those of the months and weekdays, by their first letter.
+var fullNames = [...][]string{
+	'a': {"april", "august"}, 'd': {"december"}, 'f': {"february", "friday"}, 'j': {"january", "june", "july"},
+	'm': {"march", "may", "monday"}, 'n': {"november"}, 'o': {"october"}, 's': {"september", "saturday", "sunday"},
+	't': {"tuesday", "thursday"}, 'w': {"wednesday"},
+}
+
 // beginsLikeMonthOrDay reports whether the first word is such a name, or at least three of its first letters.
 func beginsLikeMonthOrDay(text []byte) bool {
-	const names = "|january|february|march|april|may|june|july|august|september|october|november|december" +
-		"|monday|tuesday|wednesday|thursday|friday|saturday|sunday"
-	word := append(make([]byte, 0, len("|september")+1), '|')
-	for _, c := range text[:min(len(text), cap(word)-1)] {
-		if c|0x20-'a' >= 26 {
-			break
-		}
-		word = append(word, c|0x20)
+	if len(text) == 0 || int(text[0]|0x20) >= len(fullNames) {
+		return false
 	}
-	return len(word) >= len("|jan") && strings.Contains(names, string(word))
+	for _, name := range fullNames[text[0]|0x20] {
+		n := 1
+		for n < min(len(text), len(name)) && text[n]|0x20 == name[n] {
+			n++
+		}
+		if n >= len("jan") && (n == len(text) || text[n]|0x20-'a' >= 26) {
+			return true
+		}
+	}
+	return false
 }
 
 // mayMeanTime tells text that may be a time in some spelling from a word such as "v2", which just differs from each.
