@@ -65,7 +65,8 @@ func (counts FieldCounts) countMisranksByGroup(measures []measure) {
 			continue
 		}
 		c := counts.at(m.place)
-		if c.ranks = nil; !c.summed {
+		c.ranks = nil
+		if !c.summed {
 			m.onMisrank = func(_, _ *Value) { c.unusable++ }
 		}
 	}
