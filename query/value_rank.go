@@ -199,7 +199,7 @@ type rankCounts struct {
 }
 
 const (
-	markersMax     = 3 // different words such as "N/A" that may stand for no value in a column
+	markersMax     = 3 // different words such as "pending" that may stand for no value in a column
 	phoneDigitsMin = 7
 )
 
@@ -246,7 +246,7 @@ func (c *rankCounts) noteText(v *Value) {
 	case len(v.text) > timeBytesMax:
 		c.noteWord(v.text[:timeBytesMax])
 		return
-	case len(v.text) == 0:
+	case meansEmpty(v.text):
 		c.empty++
 	case v.text[0] <= '9' && numeral(v.text):
 		noteExample(&c.numerals, &c.numeral, v)
@@ -264,6 +264,14 @@ func (c *rankCounts) noteText(v *Value) {
 	default:
 		c.noteWord(v.text)
 	}
+}
+
+func meansEmpty(text []byte) bool {
+	switch string(text) {
+	case "", "-", "N/A", "n/a", "NA", "NaN", "null", "NULL", "None":
+		return true
+	}
+	return false
 }
 
 // wholeDigits counts those that a numeral begins with. It is no number if it is a phone number or a code.
@@ -376,15 +384,11 @@ func (c *rankCounts) check() error {
 // checkSpelling finds a field of dates or numbers in text whose bytes have another order.
 func (c *rankCounts) checkSpelling() error {
 	top, _ := c.classes()
-	few := (c.all[textClass] - c.empty) / 2
-	if c.hasOnlyMarkers() {
-		few = (c.all[textClass] - c.empty) / oddValuesMax
-	}
-	switch {
+	switch half := (c.all[textClass] - c.empty) / 2; {
 	case !c.isField || top != textClass:
-	case c.otherDates > few:
+	case c.otherDates > half:
 		return exprError(c.expr, "%s would be ranked by its bytes: %s", c.expr.Text, explain(c.expr, &c.otherDate, 't'))
-	case c.numerals > few && c.misordered && (c.fractions || !c.breaksTies):
+	case c.numerals > half && c.misordered && (c.fractions || !c.breaksTies):
 		return exprError(c.expr, "%s has numbers in quotes, such as %s, and as text \"9\" is above \"10\": "+
 			"write CAST(%[1]s AS DOUBLE), or CAST(%[1]s AS VARCHAR) if it is text", c.expr.Text, example(&c.numeral))
 	}

@@ -125,7 +125,7 @@ func TestADateAmongNotesIsText(t *testing.T) {
 
 		// Markers and times in other spellings are no notes, wherever they stand.
 		{"SELECT max(v) AS v FROM t", repeated(`"N/A";"none"`, 3) + date, `{"v":"2024-03-10"}|…in 6 rows…`},
-		{"SELECT max(v) FROM t", repeated(`"N/A"`, 30) + date, "error: …CAST(v AS VARCHAR) to rank them all…"},
+		{"SELECT max(v) FROM t", repeated(`"due"`, 30) + date, "error: …CAST(v AS VARCHAR) to rank them all…"},
 		{"SELECT max(v) FROM t", repeated(`"15/03/2024"`, 3) + date, "error: …strptime…"},
 		{"SELECT max(v) FROM t", repeated(`"2024.03.15 8h"`, 3) + date, "error: …strptime…"},
 		{"SELECT max(v) FROM t", repeated(`"1710057600"`, 3) + date, "error: …to_timestamp…"},
@@ -155,7 +155,7 @@ func TestSignsAndMarkersDoNotHideNumbersInQuotes(t *testing.T) {
 		{highest, `"9.5";"10.5";"N/A";"N/A";"N/A"`, refused},
 		{highest, `"15/03/2024";"01/04/2024";"-";"-"`, "error: v would be ranked by its bytes…"},
 		{highest, repeated(`"open";"shut"`, 15) + `"9";"10"`, `{"v":"shut"}|`},
-		{highest, `"9";"10";"ann";"bob";"cy";"di"`, `{"v":"di"}|`},
+		{highest, `"9";"10";"ann";"bob"`, `{"v":"bob"}|`},
 	})
 }
 
