@@ -131,8 +131,9 @@ func TestPipelinesWithoutStateComeFromAndGoBackToAnOldRelease(t *testing.T) {
 	n, p := g.Nodes[0], &pipetest.Driver{TB: t, Do: g.Do}
 	s := &pipetest.Stream{Topic: "in", Kind: pipetest.Tumbling, Keys: 100, Partitions: 1}
 	p.Post(s.Topics()...)
-	p.Must(201, "POST", "/broker/pipelines", `{"name":"p","into":"rows.p","query":{"source":{"topic":"in"},
-		"filter":[{"field":"k","op":"eq","value":0}],"transform":{"left_fields":["n"]}}}`)
+	const definition = `"into":"rows.p","query":{"source":{"topic":"in"},
+		"filter":[{"field":"k","op":"eq","value":0}],"transform":{"left_fields":["n"]}}}`
+	p.Must(201, "POST", "/broker/pipelines", `{"name":"p",`+definition)
 	feed := func() {
 		p.Feed(s, 3*s.Keys)
 		p.CaughtUp("p")
@@ -144,6 +145,7 @@ func TestPipelinesWithoutStateComeFromAndGoBackToAnOldRelease(t *testing.T) {
 	g.Start(n)
 	feed()
 	crashInto(g, n, older)
+	p.Must(200, "PUT", "/broker/pipelines/p", `{"open_windows":"discard",`+definition) // as Upgrading says
 	feed()
 	rows := 0
 	p.Rows("p", func(row []byte) {

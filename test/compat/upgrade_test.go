@@ -36,10 +36,10 @@ func TestOldReleaseIsUpgradedNodeByNode(t *testing.T) {
 	replace(newer, c.Nodes[:2])
 	replace(older, c.Nodes[:2])
 	replace(newer, c.Nodes)
+	pipelines.verify() // the older release cannot read their states from now on
 	upgradeAll(c, older)
-	work()
+	load.More(10)
 	load.Stop()
-	pipelines.verify()
 }
 
 func replaceProgram(t *testing.T, c *cluster.Fixture, n *cluster.Node, bin string, work func()) {
