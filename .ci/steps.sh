@@ -5,7 +5,7 @@
 regular test 200
 regular slow 280
 regular race 280
-regular simulation 130
+regular simulation 170
 regular compat 40
 regular sqlite 30
 regular build 40
