@@ -122,7 +122,8 @@ func TestAManifestGoesOnAfterACut(t *testing.T) {
 			s.must("POST", "/broker/topics", `{"name":"t","partitions":1}`)
 			addEntries(t, s.Server, "first", "damaged", "third", "fourth")
 			testkit.Must(t, stop(s.Server))
-			for _, path := range filesLike(s.Server, "0*.aof") {
+			// A killed server's segment may still have a spare's name.
+			for _, path := range append(filesLike(s.Server, "0*.aof"), filesLike(s.Server, "spare-*.ready")...) {
 				data, _ := s.Disk().Get(path)
 				s.Disk().Put(path, bytes.ReplaceAll(data, []byte("damaged"), []byte("DAMAGED")))
 			}
