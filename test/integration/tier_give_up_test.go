@@ -63,6 +63,7 @@ func TestReadersPassAFileThatIsGivenUp(t *testing.T) {
 	if len(auditLines(s.Log(), "outcome=done", "messages=2 offsets=0:2-3", name, "restore_index")) != 1 {
 		t.Error(auditLines(s.Log()))
 	}
+	p.await("GET /admin/problems", "group behind")
 	p.do("GET /admin/problems", "!tier_damage", "group behind", "group elsewhere", "!beyond")
 	rest := func(what, got string) {
 		t.Helper()
