@@ -193,7 +193,7 @@ func TestQueriesAndPipelines(t *testing.T) {
 	p.until(`[...document.querySelectorAll("option")].some((o) => o.text.startsWith("Join"))`)
 	p.fill("Query or join", `{"source":{"topic":"orders"},"filter":[{"field":"amount","op":"gt","value":"8"}]}`)
 	p.press("Run")
-	p.sees("The field amount has the wrong type in 40 messages")
+	p.sees("No value of amount is usable")
 	for _, c := range []struct{ example, shows string }{
 		{"Messages per 30 s", `document.querySelectorAll(".plot polyline").length === 1`},
 		{"Sum of amount per 30 s, by country", `document.querySelectorAll(".plot polyline").length === 2`},
