@@ -11,6 +11,7 @@ import (
 	"ayder/engine"
 	"ayder/internal/auth"
 	"ayder/internal/record"
+	"ayder/raftlog"
 )
 
 const queueRetryAfter = 100 * time.Millisecond // after the log has refused a change
@@ -173,6 +174,9 @@ func (qs *queues) configure(
 ) (*record.Batch, error) {
 	l := qs.loop
 	if err := l.broker.CheckHome("the group's dead_letter_topic", s.DeadTopic); err != nil {
+		return nil, err
+	}
+	if err := l.broker.Require(raftlog.VersionDispatch); err != nil && s.Dispatch != engine.DispatchBatched {
 		return nil, err
 	}
 	refused := aof.NoCommits // on a full disk, resuming a group may be what frees space

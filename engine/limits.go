@@ -101,7 +101,6 @@ const (
 	queueWaitingMax   = 2_000_000        // waiting jobs of one group, from which on it looks at no new message
 	queueJobsFew      = 1024             // likewise, of all its jobs, while memory or Config.JobBytesMax is full
 	queueJobsLeast    = 16               // likewise, when the reserve beyond Config.JobBytesMax is used up
-	queueBlockedMax   = 100_000          // likewise, of those that wait for their key
 	queueSalvagedMax  = 4_000_000        // waiting jobs of one group, beyond which a repair makes no more
 	queueForeignMax   = 64               // spans of foreign messages that a group notes in a dead-letter topic: 1.5 KiB
 	queuePassedMax    = 10_000           // messages that a group notes ahead of its cursors: see lane.passed

@@ -33,6 +33,32 @@ type QueueSettings struct {
 	Ordered      bool   // messages of one key are handed out one after the other
 	DeadTopic    string // where dead letters go
 	Paused       bool   // nothing is handed out; leases and verdicts go on
+	Dispatch     Dispatch
+}
+
+// Dispatch says from which partition a queue group takes its next job. The values are on disk.
+type Dispatch uint8
+
+// The ways to dispatch.
+const (
+	DispatchBatched  Dispatch = iota // jobs that are due, then a run of new messages from each partition
+	DispatchPriority                 // the lowest partition that has a job ready
+	DispatchFair                     // one job from each partition in turn
+)
+
+var dispatchNames = [...]string{"batched", "priority", "fair"}
+
+// MarshalText returns the name that users know.
+func (d Dispatch) MarshalText() ([]byte, error) { return []byte(dispatchNames[d]), nil }
+
+// UnmarshalText reads that name.
+func (d *Dispatch) UnmarshalText(name []byte) error {
+	i := slices.Index(dispatchNames[:], string(name))
+	if i < 0 {
+		return fmt.Errorf("dispatch must be batched, priority or fair, not %.40q", name)
+	}
+	*d = Dispatch(i)
+	return nil
 }
 
 // DefaultQueueSettings are those of a group that a take has created.
@@ -72,6 +98,7 @@ const (
 	queueOrdered = 1 << iota
 	queueFlagged // QueueState.flagged, only in checkpoints
 	queuePaused
+	queueDispatch // and the next bit
 )
 
 func (s *QueueSettings) appendTo(b []byte, flagged bool) []byte {
@@ -79,9 +106,9 @@ func (s *QueueSettings) appendTo(b []byte, flagged bool) []byte {
 		b = binary.LittleEndian.AppendUint64(b, n)
 	}
 	b = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(b, s.MaxAttempts), s.MaxInFlight)
-	flags := byte(0)
+	flags := byte(s.Dispatch) * queueDispatch
 	if s.Ordered {
-		flags = queueOrdered
+		flags |= queueOrdered
 	}
 	if s.Paused {
 		flags |= queuePaused
@@ -100,6 +127,8 @@ func readQueueSettings(d *codec.Reader) (s QueueSettings, flagged bool) {
 	flags := d.Uint8()
 	s.Ordered = flags&queueOrdered != 0
 	s.Paused = flags&queuePaused != 0
+	s.Dispatch = Dispatch(flags / queueDispatch % 4)
+	d.Require(s.Dispatch <= DispatchFair)
 	s.DeadTopic = string(readShortName(d))
 	return s, flags&queueFlagged != 0
 }

@@ -172,36 +172,6 @@ func (d *Dispatcher) joinKey(ref QueueRef, key uint64) (first bool) {
 	return !d.orders(key) || d.keys.join(ref, key)
 }
 
-// Limit names the limit that keeps the group from handing out new messages, or is empty.
-func (d *Dispatcher) Limit() string {
-	switch {
-	case d.state.Settings.Paused:
-		return "paused"
-	case d.full():
-		return "max_in_flight"
-	case d.keys.blocked >= queueBlockedMax:
-		return "max_blocked"
-	case d.state.counts[jobWaiting] >= queueWaitingMax:
-		return "max_delayed"
-	case d.state.counts[jobWaiting]+d.state.counts[jobLeased] >= queueJobsFew && d.engine().memoryFull():
-		return "memory_full"
-	case d.queue.overMemoryShare(d.state.jobCount()):
-		return "job_memory"
-	}
-	return ""
-}
-
-func (e *Engine) memoryFull() bool { return e.config.MemoryFull != nil && e.config.MemoryFull() }
-
-// Stopped reports whether not even the jobs that are due are handed out.
-func (d *Dispatcher) Stopped() bool { return d.state.Settings.Paused || d.full() }
-
-// full reports whether max_in_flight is reached. Exhausted jobs count too, so a group that cannot write its dead
-// letters stops instead of growing.
-func (d *Dispatcher) full() bool {
-	return d.state.counts[jobLeased]+d.state.counts[jobExhausted] >= int(d.state.Settings.MaxInFlight)
-}
-
 // Next is the message to look at next: a job that is due, else a new one. The caller goes on with Drop, Skip or Offer.
 func (d *Dispatcher) Next(nowMs uint64) (ref QueueRef, isNew, ok bool) {
 	if first, ok := d.due(nowMs); ok && !d.Stopped() {

@@ -51,7 +51,7 @@ func sampleQueues(t testing.TB) *world {
 	dead := w.topic("dead", 1).Partition(0)
 	q := w.queueOf("t", 9, nil)
 	w.configureQueue(w.e.Topic([]byte("t")), "gone", q.Settings()).Delete(w.open[0])
-	w.configureQueue(w.e.Topic([]byte("t")), "g", QueueSettings{100, 1, 2, 3, 40, false, "dead", false})
+	w.configureQueue(w.e.Topic([]byte("t")), "g", QueueSettings{100, 1, 2, 3, 40, false, "dead", false, 0})
 	var receipts []Receipt
 	for _, kind := range []VerdictKind{Nack, Ack, Extend, Reject, Reject, Reject} {
 		r, _ := w.take(q, "k", 0)
@@ -110,7 +110,6 @@ func TestQueueLimitsAreNamed(t *testing.T) {
 		jobs       int
 	}{
 		{"max_in_flight", "", 0, 10_000},
-		{"max_blocked", "k", 0, queueBlockedMax + 1},
 		{"max_delayed", "", math.MaxUint32, queueWaitingMax},
 	} {
 		w := newWorld(t, Config{})

@@ -15,14 +15,15 @@ const queuesPage = 1000
 
 // queueSettings is engine.QueueSettings with JSON names.
 type queueSettings struct {
-	LeaseMs      uint64 `json:"lease_ms"`
-	BackoffMs    uint64 `json:"backoff_ms"`
-	BackoffMaxMs uint64 `json:"backoff_max_ms"`
-	MaxAttempts  uint32 `json:"max_attempts"`
-	MaxInFlight  uint32 `json:"max_in_flight"`
-	Ordered      bool   `json:"ordered"`
-	DeadTopic    string `json:"dead_letter_topic"`
-	Paused       bool   `json:"paused"`
+	LeaseMs      uint64          `json:"lease_ms"`
+	BackoffMs    uint64          `json:"backoff_ms"`
+	BackoffMaxMs uint64          `json:"backoff_max_ms"`
+	MaxAttempts  uint32          `json:"max_attempts"`
+	MaxInFlight  uint32          `json:"max_in_flight"`
+	Ordered      bool            `json:"ordered"`
+	DeadTopic    string          `json:"dead_letter_topic"`
+	Paused       bool            `json:"paused"`
+	Dispatch     engine.Dispatch `json:"dispatch"`
 }
 
 // queueTotals is engine.QueueTotals with JSON names.
@@ -93,15 +94,16 @@ func DescribeQueue(r *Request) (any, error) {
 }
 
 type queueRequest struct {
-	LeaseMs      *uint64 `json:"lease_ms"`
-	BackoffMs    *uint64 `json:"backoff_ms"`
-	BackoffMaxMs *uint64 `json:"backoff_max_ms"`
-	MaxAttempts  *uint32 `json:"max_attempts"`
-	MaxInFlight  *uint32 `json:"max_in_flight"`
-	Ordered      *bool   `json:"ordered"`
-	DeadTopic    *string `json:"dead_letter_topic"`
-	Paused       *bool   `json:"paused"`
-	Start        *string `json:"start"`
+	LeaseMs      *uint64          `json:"lease_ms"`
+	BackoffMs    *uint64          `json:"backoff_ms"`
+	BackoffMaxMs *uint64          `json:"backoff_max_ms"`
+	MaxAttempts  *uint32          `json:"max_attempts"`
+	MaxInFlight  *uint32          `json:"max_in_flight"`
+	Ordered      *bool            `json:"ordered"`
+	DeadTopic    *string          `json:"dead_letter_topic"`
+	Paused       *bool            `json:"paused"`
+	Dispatch     *engine.Dispatch `json:"dispatch"`
+	Start        *string          `json:"start"`
 }
 
 func (q *queueRequest) edit(s *engine.QueueSettings) {
@@ -114,6 +116,7 @@ func (q *queueRequest) edit(s *engine.QueueSettings) {
 	setIfGiven(&s.Ordered, q.Ordered)
 	setIfGiven(&s.DeadTopic, q.DeadTopic)
 	setIfGiven(&s.Paused, q.Paused)
+	setIfGiven(&s.Dispatch, q.Dispatch)
 }
 
 func setIfGiven[T any](field, given *T) {
