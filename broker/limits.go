@@ -33,8 +33,9 @@ const (
 
 // Limits of queue groups.
 const (
-	queueStepChanges   = 128       // leases that end, or messages that a take passes over, in one step
+	queueStepChanges   = 128       // leases that end, or changes of a take besides its leases, in one step
 	queueReadBytes     = 256 << 10 // of messages that a group reads ahead, and one more message
+	queueBufferBytes   = 1 << 10   // of a buffer for that, which is kept however little is read
 	queueValueBytesMax = 256 << 10 // a larger message is read ahead without its value
 	queueKeptBytesMax  = 256 << 20 // that all groups together keep of what they have read ahead
 	queueTurnBytes     = 1 << 20   // read ahead and handed out, after which further takes wait for more steps

@@ -9,7 +9,7 @@ import (
 	"ayder/internal/record"
 )
 
-// backlogCache is what this node has read about the messages that a queue group has not reached, so that the next
+// backlogCache is what this node has read about the messages for which a queue group has no job, so that the next
 // request for its figures reads only what has changed.
 type backlogCache struct {
 	busy    chan struct{} // is full while a call uses the other fields
@@ -64,9 +64,9 @@ type tally struct {
 	later           uint64   // how many more had not
 	laterMs         uint64   // the earliest of those
 
-	messages, bytes int  // that were read
-	passed          int  // how many of the range were no longer jobs: see QueueState.Passed
-	plain           bool // one of them has no delay, so later ones without a delay need not be read
+	messages, bytes int    // that were read
+	digest          uint64 // of the unread messages in the range
+	plain           bool   // one of them has no delay, so later ones without a delay need not be read
 }
 
 func newTally(offset uint64) tally {
@@ -100,6 +100,12 @@ func (t *tally) delayed(nowMs uint64) (n uint64, known bool) {
 	return uint64(len(t.soon)-due) + t.later, nowMs < t.laterMs
 }
 
+// unreadMessages says which offsets count, as engine.Unread does.
+type unreadMessages interface {
+	Skip(offset uint64) uint64
+	Digest(from, to uint64) uint64
+}
+
 // tallier brings the tallies of one partition up to date.
 type tallier struct {
 	ctx     context.Context
@@ -107,7 +113,7 @@ type tallier struct {
 	engine  *engine.Engine
 	stream  record.Stream
 	delays  []engine.Range // see Partition.Delays; those behind are dropped
-	passed  func(from, to uint64) int
+	unread  unreadMessages
 	nowMs   uint64
 	leadMs  uint64
 	dueMs   func(m *record.Record, frameMs uint64) (ms uint64, isJob bool)
@@ -119,31 +125,32 @@ func (w *tallier) cover(r engine.Range, old []tally) (whole bool) {
 	at, whole := r.First, true
 	for _, t := range old {
 		_, known := t.delayed(w.nowMs)
-		if known && t.First >= at && t.Next <= r.Next && t.passed == w.passed(t.First, t.Next) {
+		if known && t.First >= at && t.Next <= r.Next && t.digest == w.unread.Digest(t.First, t.Next) {
 			whole = whole && w.read(at, t.First)
 			w.tallies, at = append(w.tallies, t), t.Next
 		}
 	}
 	whole = whole && w.read(at, r.Next)
 	for i, t := range w.tallies {
-		w.tallies[i].passed = w.passed(t.First, t.Next)
+		w.tallies[i].digest = w.unread.Digest(t.First, t.Next)
 	}
 	return whole
 }
 
 func (w *tallier) read(at, end uint64) (whole bool) {
 	whole = true
-	for at = w.skipPlain(at, end); at < end; {
+	for at = w.skip(at, end); at < end; {
 		floor, _ := w.engine.FloorOf(w.stream)
-		if at = w.engine.SkipGaps(w.stream, max(at, floor)); at >= end {
-			break
+		if kept := w.engine.SkipGaps(w.stream, max(at, floor)); kept > at {
+			at = w.skip(kept, end)
+			continue
 		}
 		if w.reader == nil || w.ctx.Err() != nil {
 			return false
 		}
 		if local := min(w.engine.LocalFloor(w.stream), end); at < local {
 			whole = w.coverEvicted(at, local) && whole
-			at = w.skipPlain(local, end)
+			at = w.skip(local, end)
 			continue
 		}
 		// One section at a time, because the log fetches ahead for a longer range.
@@ -173,11 +180,11 @@ func (w *tallier) readSection(sec *record.Section, at, end uint64) (next uint64)
 			w.tallies = append(w.tallies, newTally(at))
 			t = w.endingAt(at)
 		}
-		if dueMs, isJob := w.dueMs(&m, sec.FrameMs); isJob && w.passed(at, at+1) == 0 {
+		if dueMs, isJob := w.dueMs(&m, sec.FrameMs); isJob {
 			t.add(&m, dueMs, w.nowMs)
 		}
 		t.Next, offset = at+1, at+1
-		at = w.skipPlain(offset, end)
+		at = w.skip(offset, end)
 	}
 	return at
 }
@@ -189,18 +196,32 @@ func (w *tallier) endingAt(offset uint64) *tally {
 	return nil
 }
 
-// skipPlain extends the last tally up to the next delayed message, if it has one without a delay, which is older.
-func (w *tallier) skipPlain(at, end uint64) (next uint64) {
+// skip returns the first message from an offset on that must be read, and extends the last tally up to there. If that
+// has a message without a delay, which is older, only delayed ones must.
+func (w *tallier) skip(at, end uint64) (next uint64) {
 	t := w.endingAt(at)
-	if t == nil || !t.plain {
-		return at
+	if t == nil {
+		return min(w.unread.Skip(at), end)
 	}
+	for t.Next < end {
+		if t.plain {
+			t.Next = min(w.nextDelay(t.Next), end)
+		}
+		next := min(w.unread.Skip(t.Next), end)
+		if next == t.Next {
+			break
+		}
+		t.Next = next
+	}
+	return t.Next
+}
+
+func (w *tallier) nextDelay(at uint64) uint64 {
 	for len(w.delays) > 0 && w.delays[0].Next <= at {
 		w.delays = w.delays[1:]
 	}
-	t.Next = end
-	if len(w.delays) > 0 {
-		t.Next = min(end, max(at, w.delays[0].First))
+	if len(w.delays) == 0 {
+		return math.MaxUint64
 	}
-	return t.Next
+	return max(at, w.delays[0].First)
 }

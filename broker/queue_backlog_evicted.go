@@ -6,16 +6,10 @@ import "ayder/internal/record"
 // oldest is taken to be as old as the newest of its file, so its age is a lower bound. It reports false if there are
 // delayed messages among them, whose times only the store knows.
 func (w *tallier) coverEvicted(at, end uint64) (whole bool) {
-	for at < end && w.passed(at, at+1) > 0 {
-		at++
-	}
 	for _, delayed := range w.delays {
 		if max(delayed.First, at) < min(delayed.Next, end) {
 			return false
 		}
-	}
-	if at == end {
-		return true
 	}
 	file, _ := findEvicted(w.engine, w.reader, w.stream, at)
 	if file != nil {

@@ -28,6 +28,25 @@ func (l *dueLog) Read(_ record.Stream, at, _ uint64, _ bool, visit func(record.S
 	return at + 1, nil
 }
 
+// allBut has every offset except its own.
+type allBut []uint64
+
+func (a allBut) Skip(offset uint64) uint64 {
+	for slices.Contains(a, offset) {
+		offset++
+	}
+	return offset
+}
+
+func (a allBut) Digest(from, to uint64) (n uint64) {
+	for _, at := range a {
+		if from <= at && at < to {
+			n++
+		}
+	}
+	return n
+}
+
 func TestTalliesAreExactAndReadLittle(t *testing.T) {
 	const messages, startMs = 60_000, 1_000_000
 	random, delays := rand.New(rand.NewPCG(1, 2)), []engine.Range{{First: 0, Next: 9000}, {First: 50_000, Next: 51_000}}
@@ -40,18 +59,11 @@ func TestTalliesAreExactAndReadLittle(t *testing.T) {
 		}
 	}
 	var old []tally
-	var cancelled []uint64
+	var cancelled allBut
 	count := func(from, end, nowMs uint64) (whole bool) {
 		w := tallier{ctx: t.Context(), reader: log, engine: engine.New(engine.Config{}), delays: delays, nowMs: nowMs}
 		w.dueMs = func(m *record.Record, _ uint64) (uint64, bool) { return max(m.TimeMs, m.DeliverAtMs), true }
-		w.passed = func(from, to uint64) (n int) {
-			for _, at := range cancelled {
-				if from <= at && at < to {
-					n++
-				}
-			}
-			return n
-		}
+		w.unread = cancelled
 		log.reads = 0
 		whole = w.cover(engine.Range{First: from, Next: end}, old)
 		old = w.tallies

@@ -14,8 +14,8 @@ const (
 )
 
 // storeReads are a queue group's reads of evicted messages. Unlike those from the disk, they do not stop the group: it
-// passes over that partition's new messages, or its evicted jobs that are due, until the read has succeeded. That is no
-// part of the group's state, so a store that fails costs no job an attempt.
+// passes over that source of the partition until the read has succeeded. That is no part of the group's state, so a
+// store that fails costs no job an attempt.
 type storeReads struct {
 	running map[engine.QueueSource]bool
 	failed  map[engine.QueueSource]bool // until the timer
@@ -32,10 +32,10 @@ func (q *Queue) isEvicted(ref engine.QueueRef) bool {
 }
 
 // loadEvicted is load for a message in the tier store. If too many are being read, it only passes over the source.
-func (q *Queue) loadEvicted(ref engine.QueueRef, isNew bool, nowMs uint64) error {
-	s, from := &q.store, engine.QueueSource{Stream: ref.Stream, New: isNew}
+func (q *Queue) loadEvicted(ref engine.QueueRef, from engine.QueueSource, nowMs uint64) error {
+	s := &q.store
 	if len(s.running) < queueStoreReadsMax && !s.running[from] {
-		if err := q.startLoad(ref, isNew, nowMs, func(err error) { q.endEvictedLoad(from, err) }); err != nil {
+		if err := q.startLoad(ref, from, nowMs, func(err error) { q.endEvictedLoad(from, err) }); err != nil {
 			return err
 		}
 		if s.running == nil {

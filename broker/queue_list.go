@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"math"
 	"strconv"
 
 	"ayder/broker/problem"
@@ -33,7 +34,7 @@ func (p *JobPage) admits(ref engine.QueueRef) bool {
 }
 
 // Jobs lists up to limit messages of a queue group that are in a state; by default, the leased and the delayed. Dead
-// letters, and delayed messages that no take has reached, are searched in the log. So a page may be short or empty.
+// letters, and delayed messages without a job, are searched in the log. So a page may be short or empty.
 func (c *Call) Jobs(topic, group, state string, from engine.QueueRef, limit int) (*JobPage, error) {
 	s, err := c.queueState(topic, group)
 	if err != nil {
@@ -49,23 +50,20 @@ func (c *Call) Jobs(topic, group, state string, from engine.QueueRef, limit int)
 		if t == nil || at.Compare(from) < 0 {
 			continue
 		}
-		for j := range s.Jobs(at, state, nowMs, leadMs) {
-			if !page.admits(j.QueueRef) {
-				return page, nil
+		// listJobs goes on to before an offset, so that jobs and deferred messages stay in order.
+		listJobs := func(end uint64) bool {
+			for j := range s.Jobs(at, end, state, nowMs, leadMs) {
+				if !page.admits(j.QueueRef) {
+					return false
+				}
+				page.Jobs = append(page.Jobs, ListedJob{ListedJob: j, Topic: t.Name()})
 			}
-			page.Jobs = append(page.Jobs, ListedJob{ListedJob: j, Topic: t.Name()})
+			at.Offset = end
+			return true
 		}
 		dead := t.ID() != s.Topic
-		if state == engine.Leased || dead != (state == engine.Dead) || (dead && !c.CanAccess(t.Name())) {
-			continue
-		}
-		at.Offset = max(at.Offset, b.First)
-		scan := c.scanDelayed
-		if dead {
-			scan = c.scanMessages
-		}
-		err := scan(at, b.Next, func(ref engine.QueueRef, m *record.Record, frameMs uint64) bool {
-			if !page.admits(ref) {
+		visit := func(ref engine.QueueRef, m *record.Record, frameMs uint64) bool {
+			if !listJobs(ref.Offset) || !page.admits(ref) {
 				return false
 			}
 			page.bytes += m.Size()
@@ -75,12 +73,21 @@ func (c *Call) Jobs(topic, group, state string, from engine.QueueRef, limit int)
 			} else if dueMs := c.broker.clock.deliveryMs(m, frameMs, nowMs, leadMs); dueMs > nowMs {
 				j.State, j.UntilMs = engine.Delayed, dueMs-leadMs
 			}
-			if j.State != "" && len(s.Passed(ref.Stream, ref.Offset, ref.Offset+1)) == 0 {
+			if j.State != "" && s.AwaitsJob(ref) {
 				page.Jobs = append(page.Jobs, j)
 			}
 			return true
-		})
-		if err != nil || page.Next != (engine.QueueRef{}) {
+		}
+		switch first := (engine.QueueRef{Stream: b.Stream, Offset: max(at.Offset, b.First)}); {
+		case dead && state == engine.Dead && c.CanAccess(t.Name()):
+			err = c.scanMessages(first, b.Next, visit)
+		case !dead && state != engine.Dead && state != engine.Leased:
+			floor, _ := c.broker.Engine().FloorOf(b.Stream)
+			deferred := s.NextDeferred(engine.QueueRef{Stream: b.Stream, Offset: max(at.Offset, floor)})
+			first.Offset = min(first.Offset, deferred)
+			err = c.scanDelayed(first, b.Next, visit)
+		}
+		if err != nil || page.Next != (engine.QueueRef{}) || !listJobs(math.MaxUint64) {
 			return page, err
 		}
 	}

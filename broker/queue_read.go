@@ -14,26 +14,20 @@ import (
 // queueMessages are the messages that a queue group has read ahead, encoded as in the log. Without them each take of
 // one message would search a section of thousands, or wait for the disk.
 type queueMessages struct {
-	hot     readAheadRows                    // from the log's memory
-	buffer  []byte                           // behind hot
-	cold    map[record.Stream]*readAheadRows // from the disk; they outlast the turns of other partitions
-	due     map[engine.QueueRef]copiedRow
-	loading bool // a worker reads from the disk
-	bytes   int  // of all these
-	reader  seekingReader
+	ahead    map[engine.QueueSource]*readAheadRows // they outlast the turns of other partitions
+	unused   *readAheadRows                        // only its buffer
+	due      map[engine.QueueRef]copiedRow
+	dueBytes int
+	fromDisk bool // some of these were read from there
+	loading  bool // a worker reads from the disk
+	bytes    int  // of all these
+	reader   seekingReader
 
 	message  record.Record
 	frameMs  uint64 // of message
 	leftOut  int    // of message
 	whole    []byte // of message
 	delivery Delivery
-}
-
-// readAheadRows are new messages that follow each other.
-type readAheadRows struct {
-	at    engine.QueueRef // of the first
-	rows  []copiedRow
-	bytes int // when they were read
 }
 
 // copiedRow is a row of messages from one frame.
@@ -58,19 +52,20 @@ func (m copiedRow) own() copiedRow {
 	return m
 }
 
-// countMessages is called after each read.
-func (q *Queue) countMessages() {
-	c := &q.messages
-	qs := &q.loop.queues
-	size := 0
-	for _, a := range c.cold {
-		size += a.bytes
-	}
-	size += max(c.hot.bytes, cap(c.buffer))
-	for _, m := range c.due {
+// countMessages notes that the group keeps so many bytes more.
+func (q *Queue) countMessages(bytes int) {
+	q.messages.bytes += bytes
+	q.loop.queues.readAheadBytes += bytes
+}
+
+// keepDue replaces the messages of due jobs.
+func (q *Queue) keepDue(due map[engine.QueueRef]copiedRow) {
+	c, size := &q.messages, 0
+	for _, m := range due {
 		size += len(m.encoded) + len(m.whole)
 	}
-	qs.readAheadBytes, c.bytes = qs.readAheadBytes+size-c.bytes, size
+	q.countMessages(size - c.dueBytes)
+	c.due, c.dueBytes = due, size
 }
 
 func (q *Queue) forgetMessages() {
@@ -101,83 +96,53 @@ func (c *queueMessages) decode(b copiedRow) *record.Record {
 	return &c.message
 }
 
-func (c *queueMessages) find(ref engine.QueueRef) *record.Record {
-	row := c.hot.seek(ref)
-	if row == nil && c.cold[ref.Stream] != nil {
-		row = c.cold[ref.Stream].seek(ref)
-	}
-	if row == nil {
-		return nil
-	}
-	return c.decode(*row)
-}
-
-// seek drops the messages before ref, and returns the row that begins with it, or nil.
-func (a *readAheadRows) seek(ref engine.QueueRef) *copiedRow {
-	for ; ref.Stream == a.at.Stream && ref.Offset >= a.at.Offset && len(a.rows) > 0; a.rows = a.rows[1:] {
-		row, n := &a.rows[0], ref.Offset-a.at.Offset
-		if n < row.count {
-			pos, _ := record.SkipRecords(row.encoded, n)
-			a.at = ref
-			row.encoded = row.encoded[pos:]
-			row.count -= n
-			return row
-		}
-		a.at.Offset += row.count
-	}
-	return nil
-}
-
 // message returns a message that Next has named, the first of so many that are wanted. Nil without an error: look
 // again once nothing is being read, or at once if the group now passes over it.
-func (q *Queue) message(ref engine.QueueRef, isNew bool, wanted int, nowMs uint64) (m *record.Record, err error) {
-	c, r := &q.messages, &q.messages.reader
-	r.Reader = q.loop.reader
+func (q *Queue) message(
+	ref engine.QueueRef, from engine.QueueSource, wanted int, nowMs uint64,
+) (m *record.Record, err error) {
+	c := &q.messages
+	c.reader.Reader = q.loop.reader
+	if from.Source == engine.SourceJobs {
+		m = c.decode(c.due[ref])
+	} else {
+		m = c.find(from, ref.Offset)
+	}
 	switch {
-	case q.isEvicted(ref):
-		if isNew {
-			m = c.find(ref)
-		} else {
-			m = c.decode(c.due[ref])
-		}
-		if m != nil && (c.leftOut == 0 || c.whole != nil) {
-			return m, nil
-		}
-		return nil, q.loadEvicted(ref, isNew, nowMs)
-	case !isNew && c.due[ref].count > 0:
-		return c.decode(c.due[ref]), nil
-	case !isNew:
+	case q.isEvicted(ref) && (m == nil || (c.leftOut > 0 && c.whole == nil)):
+		return nil, q.loadEvicted(ref, from, nowMs)
+	case m != nil:
+	case from.Source == engine.SourceJobs:
 		var due map[engine.QueueRef]copiedRow
-		due, err = q.loop.broker.readSome(r, q.group.Dispatcher().Due(nowMs, min(wanted, engine.QueueRunMax)), false)
+		others := q.group.Dispatcher().Due(nowMs, min(wanted, engine.QueueRunMax))
+		due, err = q.loop.broker.readSome(&c.reader, others, false)
 		if m = c.decode(due[ref]); m != nil {
-			c.due = due
-			q.countMessages()
-			q.loop.queues.countCopy(c.bytes)
+			q.keepDue(due)
+			q.loop.queues.countCopy(c.dueBytes)
 		}
-	default:
-		if m = c.find(ref); m == nil && !c.loading {
-			delete(c.cold, ref.Stream)
-			c.hot, err = readAhead(r, ref, q.end(ref), 0, queueReadBytes, &c.buffer)
-			q.countMessages()
-			q.loop.queues.countCopy(len(c.buffer))
-			m = c.find(ref)
-		}
+	case !c.loading:
+		err = q.readRows(ref, from, q.end(ref, from.Source, nowMs))
+		m = c.find(from, ref.Offset)
 	}
 	switch {
 	case m != nil || c.loading:
 		return m, nil
 	case errors.Is(err, ErrCold):
-		return nil, q.load(ref, isNew, nowMs)
+		return nil, q.load(ref, from, nowMs)
 	}
 	return nil, q.loop.broker.unreadable(ref, err)
 }
 
-// end is the offset behind the messages of ref's partition.
-func (q *Queue) end(ref engine.QueueRef) uint64 {
-	if p := q.loop.engine.Partition(ref.Stream); p != nil {
-		return p.Next()
+// end is the offset behind the messages that are worth reading with ref.
+func (q *Queue) end(ref engine.QueueRef, from engine.Source, nowMs uint64) uint64 {
+	p := q.loop.engine.Partition(ref.Stream)
+	switch {
+	case p == nil:
+		return ref.Offset
+	case from == engine.SourceDelayed || from == engine.SourceBlocked:
+		return min(q.group.Dispatcher().ScanEnd(ref, from, nowMs), p.Next())
 	}
-	return ref.Offset
+	return p.Next()
 }
 
 // unreadable says why a message was not found. Nil: it has just been removed, and the group will drop it.
@@ -195,8 +160,8 @@ func (b *Broker) unreadable(ref engine.QueueRef, err error) error {
 }
 
 // load has a worker read a message from the disk, and with it those that are likely to be taken next.
-func (q *Queue) load(ref engine.QueueRef, isNew bool, nowMs uint64) error {
-	err := q.startLoad(ref, isNew, nowMs, func(err error) {
+func (q *Queue) load(ref engine.QueueRef, from engine.QueueSource, nowMs uint64) error {
+	err := q.startLoad(ref, from, nowMs, func(err error) {
 		q.messages.loading = false
 		q.resumeTakes(err)
 	})
@@ -205,20 +170,18 @@ func (q *Queue) load(ref engine.QueueRef, isNew bool, nowMs uint64) error {
 }
 
 // startLoad calls done on the loop, unless it returns an error.
-func (q *Queue) startLoad(ref engine.QueueRef, isNew bool, nowMs uint64, done func(error)) error {
-	c, b := &q.messages, q.loop.broker
-	evicted := q.isEvicted(ref)
-	var ahead readAheadRows
+func (q *Queue) startLoad(ref engine.QueueRef, from engine.QueueSource, nowMs uint64, done func(error)) error {
+	b, evicted := q.loop.broker, q.isEvicted(ref)
+	ahead := readAheadRows{at: ref}
 	var due map[engine.QueueRef]copiedRow
-	end, spare := q.end(ref), q.loop.queues.spareBytes()/(2*max(q.group.Lanes(), len(c.cold)+1))
+	end, size := q.end(ref, from.Source, nowMs), q.sizeOfRead(true)
 	cost := q.loop.broker.ReadCost(ref.Stream, ref.Offset, end, end)
-	enough := queueReadBytes
 	if evicted { // the store's cache may not keep the rest until this partition's next turn
-		spare = min(spare, queueStoreReadBytes)
-		enough = max(enough, spare)
+		size.spare = min(size.spare, queueStoreReadBytes)
+		size.enough = max(size.enough, size.spare)
 	}
-	job := func(r Reader) (err error) {
-		ahead, err = readAhead(b.waitingOnce(r, evicted), ref, end, spare, enough, nil)
+	job := func(r Reader) error {
+		err := ahead.read(b.waitingOnce(r, evicted), end, size, true)
 		if evicted && len(ahead.rows) > 0 && ahead.rows[0].leftOut > 0 {
 			if ahead.rows[0], err = withValue(r, ref, ahead.rows[0]); ahead.rows[0].whole == nil {
 				ahead.rows = nil
@@ -228,7 +191,7 @@ func (q *Queue) startLoad(ref engine.QueueRef, isNew bool, nowMs uint64, done fu
 		}
 		return err
 	}
-	if !isNew {
+	if from.Source == engine.SourceJobs {
 		others := q.group.Dispatcher().Due(nowMs, engine.QueueRunMax)
 		cost = ReadCost(len(others)+1) * q.loop.broker.ReadCost(ref.Stream, ref.Offset, end, 1)
 		job = func(r Reader) (err error) {
@@ -244,73 +207,18 @@ func (q *Queue) startLoad(ref engine.QueueRef, isNew bool, nowMs uint64, done fu
 		q.markDirty()
 		switch {
 		case len(ahead.rows) > 0:
-			if c.cold == nil {
-				c.cold = map[record.Stream]*readAheadRows{}
-			}
-			c.cold[ref.Stream], err = &ahead, nil
-			if evicted && c.hot.at.Stream == ref.Stream { // it may have the message without its value
-				c.hot = readAheadRows{}
-			}
+			q.keepRows(from, &ahead)
+			q.messages.fromDisk, err = true, nil
 		case due[ref].count > 0:
-			c.due, err = due, nil
+			q.keepDue(due)
+			err = nil
 		case errors.Is(err, ErrFetching): // it was evicted just now
 			err = nil
 		default:
 			err = q.loop.broker.unreadable(ref, err)
 		}
-		q.countMessages()
 		done(err)
 	})
-}
-
-// readAhead copies a run of messages from ref to before end, as far as they follow each other and fit queueReadBytes.
-// Within spare bytes it goes on until it has enough, and then to the end of the section, which the disk gives only as a
-// whole. It overwrites the buffer; without one it may block.
-func readAhead(
-	r Reader, ref engine.QueueRef, end uint64, spare, enough int, buffer *[]byte,
-) (a readAheadRows, err error) {
-	next, keep := ref.Offset, bytes.Clone
-	a.at = ref
-	if buffer != nil {
-		if *buffer = (*buffer)[:0]; cap(*buffer) > 2*queueReadBytes {
-			*buffer = nil
-		}
-		keep = func(b []byte) []byte {
-			*buffer = append(*buffer, b...)
-			return (*buffer)[len(*buffer)-len(b):]
-		}
-	}
-	more := func() bool {
-		return next < end && (a.bytes < spare || (a.bytes < queueReadBytes && next-ref.Offset < engine.QueueRunMax))
-	}
-	_, err = r.Read(ref.Stream, next, end, buffer == nil, func(sec record.Section) bool {
-		if sec.Base > next {
-			return false
-		}
-		from, _ := record.SkipRecords(sec.Body, next-sec.Base)
-		first, to := next, from
-		for more() {
-			n, ok := record.SkipRecords(sec.Body[to:], 1)
-			if n > queueValueBytesMax { // it is a row of its own, and the only one
-				end = next
-				if next == ref.Offset {
-					row := copiedRow{encoded: sec.Body[to : to+n], count: 1, frameMs: sec.FrameMs}.own()
-					a.rows, a.bytes = append(a.rows, row), len(row.encoded)
-				}
-			}
-			if !ok || next == end {
-				break
-			}
-			to += n
-			next++
-			a.bytes += n
-		}
-		if next > first {
-			a.rows = append(a.rows, copiedRow{keep(sec.Body[from:to]), next - first, sec.FrameMs, 0, nil})
-		}
-		return more() && a.bytes < enough
-	})
-	return a, err
 }
 
 // readSome copies the first of the messages, and as many of the others as fit queueReadBytes.

@@ -55,10 +55,10 @@ func (c *Call) countUnread(ctx context.Context, s *QueueStatus, delays map[recor
 		whole = true
 		for _, u := range s.Unread {
 			w := tallier{ctx: ctx, reader: r, engine: c.broker.Engine(), stream: u.Stream, nowMs: nowMs, leadMs: leadMs}
+			w.unread = &u
 			if u.Stream.Topic == s.state.Topic {
 				w.delays = delays[u.Stream]
 			}
-			w.passed = func(from, to uint64) int { return len(s.state.Passed(u.Stream, from, to)) }
 			w.dueMs = func(m *record.Record, frameMs uint64) (ms uint64, isJob bool) {
 				if isJob = u.Stream.Topic == s.state.Topic; !isJob {
 					_, isJob = readLetter(m, s.state.ID, false)

@@ -120,32 +120,34 @@ func (q *Queue) ready() bool {
 	return ok
 }
 
-// lease looks at one message after the other. It passes over at most queueStepChanges, so that the loop goes on.
+// lease looks at one message after the other. It ends when it has made all the changes that Take has space for, or when
+// it has used up the turn's steps, so that the loop goes on.
 func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver func(*Delivery)) (got Taken, _ error) {
+	qs := &q.loop.queues
 	got.UntilMs = nowMs - q.leadMs + want.LeaseMs
-	for passed, bytes := 0, 0; got.Count < want.Limit; {
-		ref, isNew, ok := d.Next(nowMs)
+	for looks, bytes := 0, 0; got.Count < want.Limit; looks++ {
+		ref, source, ok := d.Next(nowMs)
 		if want.NewFirst {
-			if first, unseen, found := d.Next(0); found { // no retry is due at time 0
-				ref, isNew = first, unseen
+			if first, found := d.NextNew(); found {
+				ref, source = first, engine.SourceCursor
 			}
 		}
 		if !ok {
 			got.Limit = d.Limit()
 			break
 		}
-		if passed == queueStepChanges || (passed > 0 && q.loop.queues.stepsLeft <= 0) {
+		noSpace := d.Changes()+engine.QueueLookChangesMax > want.Limit+queueStepChanges
+		if noSpace || (looks > got.Count && qs.stepsLeft <= 0) {
 			return got, &Wait{queue: q}
 		}
 		if d.Drop(ref) {
-			passed++
-			q.loop.queues.stepsLeft--
+			qs.stepsLeft--
 			continue
 		}
-		m, err := q.message(ref, isNew, want.Limit-got.Count, nowMs)
-		from := engine.QueueSource{Stream: ref.Stream, New: isNew}
+		from := engine.QueueSource{Stream: ref.Stream, Source: source}
+		m, err := q.message(ref, from, want.Limit-got.Count, nowMs)
 		if m == nil && err == nil && q.group.PassesOver(from) && q.isEvicted(ref) {
-			passed++
+			qs.stepsLeft--
 			if _, _, others := d.Next(nowMs); others {
 				continue
 			}
@@ -153,29 +155,58 @@ func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver fun
 		if m == nil {
 			return got, cmp.Or[error](err, &Wait{queue: q})
 		}
+		dueMs, isJob := q.dueMs(d, ref, m, q.messages.frameMs, nowMs)
+		if !isJob {
+			d.Skip(ref)
+			qs.stepsLeft--
+			continue
+		}
+		seen := engine.QueueMessage{Record: m, Bytes: m.Size() + q.messages.leftOut, DueMs: dueMs}
+		if d.Passes(ref, source, seen, nowMs) {
+			q.pass(d, ref, from, nowMs)
+			continue
+		}
 		payload, large := len(m.Key)+len(m.Value)+q.messages.leftOut, q.messages.leftOut > 0
 		size := payload + len(m.Headers)
-		dueMs := q.loop.broker.clock.deliveryMs(m, q.messages.frameMs, nowMs, q.leadMs)
 		full := got.Count > 0 && (large || bytes+size > want.Bytes)
 		if full || (dueMs <= nowMs && want.Fits != nil && !want.Fits(size)) {
 			break
 		}
-		if q.offer(d, ref, m, dueMs, nowMs, want.LeaseMs) {
-			deliver(&q.messages.delivery)
-			got.Count++
-			bytes += size
-			q.loop.queues.countCopy(size)
-			q.loop.counters.MessagesConsumed.Add(1)
-			q.loop.counters.BytesConsumed.Add(uint64(payload))
-			if large {
-				break
-			}
-		} else {
-			passed++
-			q.loop.queues.stepsLeft--
+		leased := q.offer(d, ref, m, dueMs, nowMs, want.LeaseMs)
+		q.usedUpTo(from, ref.Offset+1)
+		if !leased {
+			qs.stepsLeft--
+			continue
+		}
+		deliver(&q.messages.delivery)
+		got.Count++
+		bytes += size
+		qs.countCopy(size)
+		q.loop.counters.MessagesConsumed.Add(1)
+		q.loop.counters.BytesConsumed.Add(uint64(payload))
+		if large {
+			break
 		}
 	}
 	return got, nil
+}
+
+// dueMs is the log's time at which a message may be handed out. One in a dead-letter topic may be no job of the group.
+func (q *Queue) dueMs(
+	d *engine.Dispatcher, ref engine.QueueRef, m *record.Record, frameMs, nowMs uint64,
+) (ms uint64, isJob bool) {
+	if ref.Stream.Topic == q.group.Host().Stream().Topic {
+		return q.loop.broker.clock.deliveryMs(m, frameMs, nowMs, q.leadMs), true
+	}
+	_, isJob = readLetter(m, d.ID(), d.NeedsFlag(ref))
+	return nowMs, isJob
+}
+
+// pass goes past a run of messages that get no job.
+func (q *Queue) pass(d *engine.Dispatcher, ref engine.QueueRef, from engine.QueueSource, nowMs uint64) {
+	next := d.Pass(ref, from.Source, q.following(d, from, nowMs), nowMs)
+	q.usedUpTo(from, next)
+	q.loop.queues.stepsLeft -= 1 + int(next-ref.Offset)/engine.QueuePassedPerStep
 }
 
 // offer fills q.messages.delivery if it has leased m.
@@ -188,15 +219,12 @@ func (q *Queue) offer(
 	if t := q.loop.engine.TopicByID(q.group.Host().Stream().Topic); t != nil {
 		out.Topic = t.Name()
 	}
-	var leased bool
-	if ref.Stream.Topic == q.group.Host().Stream().Topic {
-		out.Receipt, leased = d.Offer(ref, m, dueMs, nowMs, nowMs+leaseMs)
-	} else if letter, ok := readLetter(m, d.ID(), d.NeedsFlag(ref)); ok {
+	if ref.Stream.Topic != q.group.Host().Stream().Topic {
+		letter, _ := readLetter(m, d.ID(), false) // dueMs has checked it
 		out.Partition, out.Offset = letter.partition, letter.offset
-		out.Receipt, leased = d.Offer(ref, m, nowMs, nowMs, nowMs+leaseMs)
-	} else {
-		d.Skip(ref)
 	}
+	var leased bool
+	out.Receipt, leased = d.Offer(ref, m, dueMs, nowMs, nowMs+leaseMs)
 	out.Attempt = d.Attempt(out.Receipt)
 	return leased
 }

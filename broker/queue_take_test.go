@@ -61,9 +61,8 @@ func TestAGroupCountsAllThatItKeepsAfterAReadFromDisk(t *testing.T) {
 				}
 				_, _ = q.Take(Take{Limit: 1, LeaseMs: 600_000}, func(*Delivery) { taken = true })
 				c := &q.messages
-				if cold && taken && l.queues.readAheadBytes < cap(c.buffer)+len(c.cold[p.Stream()].rows[0].encoded) {
-					t.Errorf("%d bytes are counted, and the unused buffer alone has %d",
-						l.queues.readAheadBytes, cap(c.buffer))
+				if kept := cap(c.unused.buffer); cold && taken && (kept < 100_000 || l.queues.readAheadBytes != kept) {
+					t.Errorf("%d bytes are counted, and the unused buffer has %d", l.queues.readAheadBytes, kept)
 				}
 				return nil, nil
 			}))

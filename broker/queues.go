@@ -204,6 +204,7 @@ func (q *Queue) dispatcher() (_ *engine.Dispatcher, nowMs uint64) {
 	d := q.group.Dispatcher()
 	nowMs, q.leadMs = q.loop.broker.clock.nowAndLead()
 	d.SetTime(nowMs, q.leadMs)
+	d.AllowDeferring(q.loop.broker.Require(raftlog.VersionDispatch) == nil)
 	return d, nowMs
 }
 
@@ -370,7 +371,7 @@ func (q *Queue) maintain() {
 // waits. What came from the disk stays longer while there is memory, or slow workers would have it read for each job.
 func (q *Queue) releaseIfIdle() {
 	qs := &q.loop.queues
-	if q.idle > queueColdSweeps || (q.idle > 0 && (len(q.messages.cold) == 0 || qs.readAheadBytes > qs.spareBytes())) {
+	if q.idle > queueColdSweeps || (q.idle > 0 && (!q.messages.fromDisk || qs.readAheadBytes > qs.spareBytes())) {
 		q.forgetMessages()
 	}
 	q.idle++

@@ -88,7 +88,7 @@ func init() {
 		&topicKind, &ownerKind, &messageKind, &gapKind, &rocketKind, &retentionKind, &unfinishedKind,
 		&producerKind, &offsetKind, &memberKind, &kafkaGroupKind, &queueKind, &foreignKind, &pipelineKind, &stepKind,
 		&journalKind, &kvKind, &streamKind, &compactionKind, &configKind, &metadataKind, &controlKind, &requestKeyKind,
-		&sessionKind, &compressedKind, &patternPolicyKind, &tierKind, &incrementKind,
+		&sessionKind, &compressedKind, &patternPolicyKind, &tierKind, &incrementKind, &deferredKind,
 	}
 	for i := range handlers {
 		handlers[i] = &unknownSection

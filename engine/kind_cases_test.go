@@ -404,7 +404,11 @@ var kindCases = map[*stateKind]kindCase{
 		},
 		show: func(e *Engine) any {
 			if q := partitionT(e).Queue(groupG); q != nil {
-				return []any{e.QueueCount(), q.Snapshot().Counts(e, 0, 0)}
+				counts := q.Snapshot().Counts(e, 0, 0)
+				for i := range counts.Unread {
+					counts.Unread[i].lane = nil // an address
+				}
+				return []any{e.QueueCount(), counts}
 			}
 			return nil
 		},
@@ -429,7 +433,26 @@ var kindCases = map[*stateKind]kindCase{
 		}},
 		show: func(e *Engine) any {
 			if q := partitionT(e).Queue(groupG); q != nil {
-				return fmt.Sprint(q.state.Totals, q.state.Passed(q.host.stream, 0, 2))
+				return fmt.Sprint(q.state.Totals, q.state.findLane(q.host.stream).passedIn(0, 2))
+			}
+			return nil
+		},
+		live: bothMessages,
+		cut:  []string{lostMessages},
+	},
+	&deferredKind: {
+		steps: []func(*world){configureQueue("g"), func(w *world) {
+			p := partitionT(w.e)
+			w.decide(p.Queue(groupG), func(d *Dispatcher) {
+				d.deferDelayed(d.state.lane(p.stream), QueueRef{p.stream, 0}, 1, 5000)
+				d.changeBacklog(p.stream, 7, Range{1, 2})
+				d.change(queueChange{kind: changeDeferBlocked, ref: QueueRef{p.stream, 1}, n: 1, to: 9})
+			})
+		}},
+		show: func(e *Engine) any {
+			if q := partitionT(e).Queue(groupG); q != nil {
+				l := q.state.findLane(q.host.stream)
+				return fmt.Sprint(l.delayed.block(0), l.blocked.block(0), q.state.backlogs.ranges, e.JobBytes())
 			}
 			return nil
 		},

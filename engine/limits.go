@@ -112,7 +112,15 @@ const (
 	queueJobBytes     = 37               // of heap for a job, with its part of the tree
 	queueKeyBytes     = 80               // and for its place in the line of its key
 	queueReasonBytes  = 320              // and for why it was given up
-	jobBytesDefault   = 2 << 30          // of all jobs together
+	queueBacklogBytes = 160              // for the backlog of a key, which a leader holds twice
+
+	queueWaitingKept      = 16 << 10 // waiting jobs of one group, from which on it defers messages
+	queueLineKept         = 64       // jobs of a key that it keeps even so
+	queueDeferredBytesMax = 1 << 10  // a larger delayed message is deferred only if memory is short
+	queueScanAheadMax     = 16 << 10 // delayed messages that are worth reading ahead
+	QueueLookChangesMax   = 33       // changes that a look at one message can make, or at a run of them
+	QueuePassedPerStep    = 16       // messages that take as long to pass as one job takes to change
+	jobBytesDefault       = 2 << 30  // of all jobs together
 )
 
 // The prefix and the longest key together are what the encoding allows, no more and no less.

@@ -218,13 +218,18 @@ func (q *Queue) ID() uint64 { return q.state.ID }
 func (q *Queue) Name() string { return q.state.Name }
 
 // Lanes is how many partitions the group has read.
-func (q *Queue) Lanes() int { return len(q.state.lanes) + len(q.state.dead) }
+func (q *Queue) Lanes() int { return q.state.laneCount() }
 
 // Settings returns the applied settings.
 func (q *Queue) Settings() QueueSettings { return q.state.Settings }
 
 // Snapshot returns a copy of the applied state. Any goroutine may read it.
-func (q *Queue) Snapshot() *QueueState { return new(q.state.clone()) }
+func (q *Queue) Snapshot() *QueueState {
+	q.state.shared = true
+	s := q.state
+	s.backlogs = keyBacklogs{} // no reader needs them, and the group would have to copy them all
+	return &s
+}
 
 // Configure adds a command to b that gives a queue group of t these settings, which the caller has checked.
 // A new group begins at the floor of each partition, or with latest at the end. Errors: ErrQueueLimit,

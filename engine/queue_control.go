@@ -29,7 +29,7 @@ var (
 		"take has reached them: let the workers catch up, purge the group, or redrive all dead letters", queuePassedMax)
 )
 
-// Cancel ends a job, or has the group pass over a message that it has not reached. If that lies in a dead-letter topic,
+// Cancel ends a job, or has the group forget or pass over a message that has none. If that lies in a dead-letter topic,
 // the caller has checked that it is the group's letter. A job that is becoming a dead letter cannot be stopped.
 func (d *Dispatcher) Cancel(ref QueueRef) error {
 	j := d.state.job(ref)
@@ -66,7 +66,7 @@ func (d *Dispatcher) mayPass(ref QueueRef) error {
 		return ErrNoJob
 	}
 	l := d.state.lane(ref.Stream)
-	if l == nil || !l.unreached(ref.Offset) {
+	if l == nil || !l.awaitsJob(ref.Offset) {
 		return ErrNoJob
 	}
 	if ref.Offset > l.next && d.state.passedCount() >= queuePassedMax {
@@ -82,6 +82,7 @@ func (d *Dispatcher) Purge(t *Topic) (messages uint64) {
 	s.lane(t.partitions[len(t.partitions)-1].stream)
 	messages = uint64(s.counts[jobWaiting] + s.counts[jobLeased])
 	for _, l := range slices.Concat(s.lanes, s.dead) { // a copy, because a finished lane is removed
+		messages += l.delayed.messages + l.blocked.messages
 		end := l.end
 		if l.stream.Topic == s.Topic {
 			end = t.partitions[l.stream.Partition].Next()
@@ -94,7 +95,7 @@ func (d *Dispatcher) Purge(t *Topic) (messages uint64) {
 	}
 	if messages > 0 {
 		d.change(queueChange{kind: changePurge, ref: QueueRef{Stream: d.queue.host.stream}, n: messages})
-		d.keys = keyLines{}
+		d.keys, d.scans = keyLines{}, nil
 		d.walk(jobExhausted, func(ref QueueRef, j job) { d.joinKey(ref, j.key) })
 	}
 	return messages
@@ -110,18 +111,22 @@ func (s *QueueState) control(l *lane, c *queueChange) error {
 				kept.push(j)
 			}
 			l.jobs = kept
+			l.delayed, l.blocked, l.backlogs = deferredSet{}, deferredSet{}, 0
 		}
+		s.blocks, s.backlogs = 0, keyBacklogs{}
 		s.counts[jobWaiting], s.counts[jobLeased] = 0, 0
 		s.Totals.Cancelled += c.n
 	case c.kind == changeCancel && old.state != 0:
 		s.Totals.Cancelled++
 		return s.changeJob(l, c)
+	case c.kind == changeCancel && l.deferredAt(offset) != nil:
+		s.Totals.Cancelled += s.undefer(l.deferredAt(offset), offset, offset+1)
 	case c.kind == changeCancel && l.unreached(offset):
 		s.Totals.Cancelled++
 		l.pass(offset)
 	case c.kind == changePick && old.state == 0 && l.unreached(offset) && l.isDead(offset):
 		l.pass(offset)
-		l.add(job{offset: offset, state: jobWaiting, atMs: c.to, dueMs: c.to, key: c.key})
+		l.jobs.insert(job{offset: offset, state: jobWaiting, atMs: c.to, dueMs: c.to, key: c.key})
 		s.counts[jobWaiting]++
 	default:
 		return ErrDiverged
@@ -138,20 +143,17 @@ func (l *lane) unreached(offset uint64) bool {
 	return offset >= l.next && offset < math.MaxUint64 && !l.passes(offset) && (!l.ofLetters() || offset < l.written)
 }
 
+// awaitsJob reports whether a message is unfinished, but has no job.
+func (l *lane) awaitsJob(offset uint64) bool {
+	return l.unreached(offset) || l.deferredAt(offset) != nil
+}
+
 func (l *lane) passes(offset uint64) bool { return len(l.passedIn(offset, offset+1)) > 0 }
 
 func (l *lane) passedIn(from, to uint64) []uint64 {
 	i, _ := slices.BinarySearch(l.passed, from)
 	n, _ := slices.BinarySearch(l.passed[i:], to)
 	return l.passed[i : i+n]
-}
-
-// Passed lists the offsets from one to before another that are above the cursor, and yet no longer wait for it.
-func (s *QueueState) Passed(stream record.Stream, from, to uint64) []uint64 {
-	if l := s.findLane(stream); l != nil {
-		return l.passedIn(from, to)
-	}
-	return nil
 }
 
 func (s *QueueState) passedCount() (n int) {
@@ -187,15 +189,6 @@ func (l *lane) catchUp() {
 	}
 	if l.ofLetters() {
 		l.end = max(l.end, l.next)
-	}
-}
-
-// add gives a message its job. Only a letter that was redriven singly can have one above it.
-func (l *lane) add(j job) {
-	if len(l.passed) > 0 && l.ofLetters() {
-		l.jobs.insert(j)
-	} else {
-		l.jobs.push(j)
 	}
 }
 

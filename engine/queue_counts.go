@@ -1,5 +1,10 @@
 package engine
 
+import (
+	"iter"
+	"math"
+)
+
 // QueueCounts say where the messages of a queue group are at one moment.
 type QueueCounts struct {
 	Waiting     uint64 // may be taken now or when their key is free, or are Unread
@@ -8,8 +13,8 @@ type QueueCounts struct {
 	DeadPending uint64 // given up, and not yet in the dead-letter topic
 	DeadLetters uint64 // in that topic, and not given back
 
-	SinceMs uint64    // when the oldest waiting job became due; 0 if none is waiting
-	Unread  []Backlog // what no take has reached; only the messages themselves say when they are due
+	SinceMs uint64   // when the oldest waiting job became due; 0 if none is waiting
+	Unread  []Unread // at most one for each partition
 }
 
 // Counts looks only at the jobs near one that is due or gone. The log's time is leadMs ahead of the wall's. Any
@@ -19,31 +24,48 @@ func (s *QueueState) Counts(e *Engine, nowMs, leadMs uint64) QueueCounts {
 		InFlight: uint64(s.counts[jobLeased]), Delayed: uint64(s.counts[jobWaiting]),
 		DeadPending: uint64(s.counts[jobExhausted]),
 	}
+	dateMs := nowMs - min(nowMs, leadMs)
 	for l := range s.allLanes {
 		floor := e.floorOf(l.stream)
 		c.DeadLetters += l.deadLetters(floor)
 		c.countDue(&l.jobs, floor, nowMs, leadMs)
-		from := l.skipForeign(max(l.next, floor))
-		c.addUnread(Backlog{l.stream, Range{from, l.end}}, l.own(from, l.end))
+		if l.stream.Topic != s.Topic {
+			c.addUnread(l, Range{floor, l.end}, dateMs)
+		}
 	}
 	if t := e.TopicByID(s.Topic); t != nil {
 		for _, p := range t.partitions {
-			st := p.Stats()
-			if l := s.findLane(p.stream); l != nil {
-				st.Floor = max(st.Floor, l.next)
+			l, st := s.findLane(p.stream), p.Stats()
+			if l == nil {
+				l = &lane{stream: p.stream}
 			}
-			passed := uint64(len(s.Passed(p.stream, st.Floor, st.Next)))
-			c.addUnread(Backlog{p.stream, Range{st.Floor, st.Next}}, st.Next-min(st.Floor, st.Next)-passed)
+			c.addUnread(l, Range{st.Floor, st.Next}, dateMs)
 		}
 	}
 	return c
 }
 
-func (c *QueueCounts) addUnread(u Backlog, messages uint64) {
-	c.Waiting += messages
-	if messages > 0 {
+// addUnread counts those of a lane's kept messages that have no job.
+func (c *QueueCounts) addUnread(l *lane, kept Range, dateMs uint64) {
+	u := Unread{Backlog{l.stream, kept}, l, l.skipForeign(max(l.next, kept.First)), dateMs}
+	waiting := l.own(u.cursor, kept.Next)
+	for _, set := range [...]*deferredSet{&l.delayed, &l.blocked} {
+		due := countIn(set.datedBy(dateMs, kept.First, math.MaxUint64))
+		waiting += due
+		c.Delayed += set.messages - due - countIn(set.blocks(0, kept.First))
+	}
+	if waiting > 0 {
+		u.First = u.Skip(kept.First)
+		c.Waiting += waiting
 		c.Unread = append(c.Unread, u)
 	}
+}
+
+func countIn(blocks iter.Seq[deferredBlock]) (messages uint64) {
+	for b := range blocks {
+		messages += b.count()
+	}
+	return messages
 }
 
 // countDue takes the jobs that are due or gone out of Delayed.

@@ -15,14 +15,22 @@ type Dispatcher struct {
 	state QueueState
 	body  []byte // of the section that Flush appends
 
-	shared jobShare
-	walks  []jobWalk // that Prepare has yet to finish
+	changes int // in body
 
-	dueFromMs uint64     // no waiting job is due earlier
-	exhausted []QueueRef // oldest first; some may be moved by now
-	keys      keyLines   // of an ordered group
-	turn      int        // the lane that new messages are taken from
-	run       int        // how many in a row were taken from it
+	shared   jobShare
+	walks    []jobWalk // that Prepare has yet to finish
+	unlisted []laneKey // backlogs that it has yet to look at
+
+	dueFromMs     uint64     // no waiting job is due earlier
+	delayedFromMs uint64     // nor a block of delayed messages
+	exhausted     []QueueRef // oldest first; some may be moved by now
+	keys          keyLines   // of an ordered group
+	mayDefer      bool
+	scans         map[record.Stream]*laneScans
+
+	turn, delayedTurn rotation // of DispatchBatched
+	fairTurn          int      // of DispatchFair: the lane behind the one that has given the last job
+	idle              idleLanes
 
 	leadMs, leadMsMax uint64 // of the log's time over the wall's: now, and the most that the jobs' dueMs count on
 	nowMs             uint64 // as of SetTime
@@ -37,14 +45,8 @@ func (q *Queue) Idle() bool {
 		return false
 	}
 	for l := range s.allLanes {
-		floor := q.host.owner.engine.floorOf(l.stream)
-		lowest := l.next
-		for j := range l.jobs.all {
-			lowest = min(lowest, j.offset)
-			break
-		}
 		q.host.owner.Work.Add(1)
-		if lowest < floor {
+		if l.firstUnfinished() < q.host.owner.engine.floorOf(l.stream) {
 			return false
 		}
 	}
@@ -63,15 +65,19 @@ func QueueChangesBytes(changes, reasonBytes int) int {
 	return 1 + NameBytesMax + changes*(queueChangeBytes+reasonBytes)
 }
 
+// Changes counts those that Flush has yet to append.
+func (d *Dispatcher) Changes() int { return d.changes }
+
 // Flush appends the changes since the last call to b, and reports whether there were any.
 func (d *Dispatcher) Flush(b *record.Batch) bool {
 	changed := len(d.body) > 0
 	if changed {
 		b.AppendCommand(record.SectionQueueChanges, d.queue.host.stream, d.state.ID, d.body)
-		d.body = d.body[:0]
+		d.body, d.changes = d.body[:0], 0
 		d.shared.inFlight++
 		d.queue.charge()
 	}
+	d.idle = idleLanes{}
 	d.share()
 	return changed
 }
@@ -81,6 +87,7 @@ func (d *Dispatcher) change(c queueChange) {
 		d.body = appendShortName(d.body, d.state.Name)
 	}
 	d.body = c.appendTo(d.body)
+	d.changes++
 	d.unshare(c.ref)
 	if err := d.state.apply(&c); err != nil {
 		panic("bug: a queue group has decided on a change that it cannot make")
@@ -105,6 +112,7 @@ func (d *Dispatcher) schedule(ref QueueRef, j job, dueMs uint64) {
 		dueMs = heldMs
 	}
 	d.dueFromMs = min(d.dueFromMs, dueMs)
+	d.idle.remove(ref.Stream.Partition)
 	if j.dueMs != dueMs {
 		j.dueMs = dueMs
 		d.state.findLane(ref.Stream).jobs.replace(j)
@@ -112,41 +120,21 @@ func (d *Dispatcher) schedule(ref QueueRef, j job, dueMs uint64) {
 	}
 }
 
-// earliest finds the job of a state that is due first. Its time is at least heldMs if none will be.
-func (d *Dispatcher) earliest(state jobState) (ref QueueRef, dueMs uint64) {
+// firstLease finds the one that ends first. Its end is at least heldMs if there is none.
+func (d *Dispatcher) firstLease() (ref QueueRef, endMs uint64) {
 	var first *lane
-	dueMs = heldMs
-	if d.state.counts[state] > 0 {
+	endMs = heldMs
+	if d.state.counts[jobLeased] > 0 {
 		for l := range d.state.allLanes {
-			ms := l.jobs.dueMs(state)
-			switch {
-			case ms >= dueMs:
-			case state != jobWaiting || !d.passesOver(l, false):
-				first, dueMs = l, ms
-			default:
-				if offset, ms := l.jobs.earliestFrom(state, d.engine().LocalFloor(l.stream)); ms < dueMs {
-					first, dueMs = nil, ms
-					ref = QueueRef{l.stream, offset}
-				}
+			if ms := l.jobs.dueMs(jobLeased); ms < endMs {
+				first, endMs = l, ms
 			}
 		}
 	}
 	if first == nil {
-		return ref, dueMs
+		return ref, endMs
 	}
-	return QueueRef{first.stream, first.jobs.earliest(state)}, dueMs
-}
-
-// due returns the waiting job that has been due for longest, if any is.
-func (d *Dispatcher) due(nowMs uint64) (ref QueueRef, ok bool) {
-	if d.dueFromMs > nowMs {
-		return ref, false
-	}
-	ref, dueMs := d.earliest(jobWaiting)
-	if len(d.queue.passedOver) == 0 { // or one of those may be earlier
-		d.dueFromMs = dueMs
-	}
-	return ref, dueMs <= nowMs
+	return QueueRef{first.stream, first.jobs.earliest(jobLeased)}, endMs
 }
 
 // finish removes a job, and frees its key for the next one.
@@ -154,6 +142,9 @@ func (d *Dispatcher) finish(kind changeKind, ref QueueRef, j job) {
 	d.change(queueChange{kind: kind, ref: ref})
 	if !d.orders(j.key) {
 		return
+	}
+	if l := d.state.findLane(ref.Stream); l != nil {
+		d.awaitScan(l, j.key)
 	}
 	if next, freed := d.keys.leave(ref, j.key); freed {
 		if j := d.state.job(next); j.state == jobWaiting {
@@ -172,56 +163,13 @@ func (d *Dispatcher) joinKey(ref QueueRef, key uint64) (first bool) {
 	return !d.orders(key) || d.keys.join(ref, key)
 }
 
-// Next is the message to look at next: a job that is due, else a new one. The caller goes on with Drop, Skip or Offer.
-func (d *Dispatcher) Next(nowMs uint64) (ref QueueRef, isNew, ok bool) {
-	if first, ok := d.due(nowMs); ok && !d.Stopped() {
-		return first, false, true
-	}
-	t := d.engine().TopicByID(d.state.Topic)
-	if t == nil || d.Limit() != "" {
-		return ref, false, false
-	}
-	s := &d.state
-	s.lane(t.partitions[len(t.partitions)-1].stream)
-	if d.run >= QueueRunMax {
-		d.turn, d.run = d.turn+1, 0
-	}
-	for range len(t.partitions) + len(s.dead) {
-		d.turn %= len(t.partitions) + len(s.dead)
-		if d.turn < len(t.partitions) {
-			if l := &s.lanes[d.turn]; l.next < t.partitions[d.turn].Next() && !d.passesOver(l, true) {
-				return QueueRef{l.stream, l.next}, true, true
-			}
-		} else if l := &s.dead[d.turn-len(t.partitions)]; l.next < l.end && !d.passesOver(l, true) {
-			return QueueRef{l.stream, l.next}, true, true
-		}
-		d.turn, d.run = d.turn+1, 0
-	}
-	return ref, false, false
-}
-
-// Due lists up to n jobs that are due, in the order in which Next would return them.
-func (d *Dispatcher) Due(nowMs uint64, n int) (refs []QueueRef) {
-	var jobs []job
-	for len(refs) < n {
-		ref, ok := d.due(nowMs)
-		if !ok {
-			break
-		}
-		j := d.state.job(ref)
-		refs, jobs = append(refs, ref), append(jobs, j)
-		d.schedule(ref, j, heldMs) // which uncovers the next
-	}
-	for i, ref := range refs {
-		d.schedule(ref, d.state.job(ref), jobs[i].dueMs)
-	}
-	return refs
-}
-
 // Drop gives up a message that Next has returned, or an exhausted one, if it is gone from its partition or
 // known to be foreign.
 func (d *Dispatcher) Drop(ref QueueRef) (gone bool) {
 	e, l := d.engine(), d.state.lane(ref.Stream)
+	if d.dropSpentBacklog(l, ref) {
+		return true
+	}
 	to := l.skipForeign(e.SkipGaps(ref.Stream, max(ref.Offset, e.floorOf(ref.Stream))))
 	if to == ref.Offset {
 		return false
@@ -229,6 +177,10 @@ func (d *Dispatcher) Drop(ref QueueRef) (gone bool) {
 	d.work(1)
 	if j := d.state.job(ref); j.state != 0 {
 		d.finish(changeExpire, ref, j)
+		return true
+	}
+	if l.deferredAt(ref.Offset) != nil {
+		d.change(queueChange{kind: changeExpireDeferred, ref: ref, to: to})
 		return true
 	}
 	lost := l.own(l.next, to)
@@ -249,27 +201,30 @@ func (d *Dispatcher) Skip(ref QueueRef) {
 		d.finish(changeExpire, ref, j)
 		return
 	}
-	d.run++
+	if d.state.findLane(ref.Stream).deferredAt(ref.Offset) != nil {
+		d.change(queueChange{kind: changeExpireDeferred, ref: ref, to: ref.Offset + 1})
+		return
+	}
+	d.looked(ref, SourceCursor)
 	d.change(queueChange{kind: changeSkip, ref: ref, to: ref.Offset + 1})
 }
 
 // Offer leases the message that Next has returned until untilMs, and returns the receipt. Before its first attempt, a
-// message may have to wait instead, for dueMs or for its key. That wait is logged as a date, which is never later than
-// the log's time for it, whatever becomes of the clock.
+// message may have to wait instead, for dueMs or for its key.
 func (d *Dispatcher) Offer(ref QueueRef, m *record.Record, dueMs, nowMs, untilMs uint64) (r Receipt, leased bool) {
-	j := d.state.job(ref)
+	l := d.state.lane(ref.Stream)
+	j := l.jobs.get(ref.Offset)
 	next := job{deliveries: min(j.deliveries, math.MaxUint32-1) + 1, marks: j.marks &^ markLapsed}
 	c := queueChange{kind: changeLease, ref: ref, n: next.history(), to: untilMs}
-	blocked := false
+	from, blocked := SourceJobs, false
 	if j.state == 0 {
-		d.run++
-		c.key = jobKey(m)
+		from, c.key = l.sourceOf(ref.Offset), jobKey(m)
 		blocked = !d.joinKey(ref, c.key)
 	}
 	if blocked || (j.deliveries == 0 && dueMs > nowMs) { // a job that a repair has made does not know its time yet
 		c.kind = changeWait
 		c.n = 0
-		c.to = dueMs - min(dueMs, d.leadMs)
+		c.to = d.dateOf(dueMs)
 	}
 	if c.kind != changeWait || j.state == 0 || j.atMs != c.to {
 		d.change(c)
@@ -280,6 +235,15 @@ func (d *Dispatcher) Offer(ref QueueRef, m *record.Record, dueMs, nowMs, untilMs
 			dueMs = c.to // a look that is a moment early costs less than remembering two times
 		}
 		d.enqueue(ref, d.state.job(ref), dueMs)
+	} else {
+		d.fairTurn = d.state.laneIndex(ref.Stream) + 1
+	}
+	d.looked(ref, from)
+	switch {
+	case from == SourceDelayed || from == SourceBlocked:
+		d.recalled(l, from, ref.Offset, c.key)
+	case blocked:
+		d.endLine(ref, c.key)
 	}
 	return Receipt{d.state.ID, ref, uint32(c.n)}, c.kind == changeLease
 }
@@ -294,22 +258,15 @@ func (d *Dispatcher) Attempt(r Receipt) uint32 {
 }
 
 // NextExpiry is when the first lease ends, 0 if there is none.
-func (d *Dispatcher) NextExpiry() uint64 { return d.firstMs(jobLeased) }
-
-// NextDue is when the first waiting job may be taken, 0 if there is none.
-func (d *Dispatcher) NextDue() uint64 { return d.firstMs(jobWaiting) }
-
-func (d *Dispatcher) firstMs(state jobState) uint64 {
-	if _, ms := d.earliest(state); ms < heldMs {
-		return max(ms, 1)
-	}
-	return 0
+func (d *Dispatcher) NextExpiry() uint64 {
+	_, endMs := d.firstLease()
+	return timeOrZero(endMs)
 }
 
 // Expire ends leases that have run out. It makes at most the given number of changes.
 func (d *Dispatcher) Expire(nowMs uint64, changes int) {
 	for ; changes > 0; changes-- {
-		ref, endMs := d.earliest(jobLeased)
+		ref, endMs := d.firstLease()
 		if endMs > nowMs {
 			return
 		}
@@ -330,6 +287,15 @@ func (d *Dispatcher) Gone(n int) (refs []QueueRef) {
 				break
 			}
 			refs = append(refs, QueueRef{l.stream, j.offset})
+		}
+		for _, set := range [...]*deferredSet{&l.delayed, &l.blocked} {
+			for b := range set.blocks(0, floor) {
+				if len(refs) == n {
+					break
+				}
+				d.work(1)
+				refs = append(refs, QueueRef{l.stream, b.lowest()})
+			}
 		}
 		if l.next < floor && len(refs) < n && (l.stream.Topic == d.state.Topic || l.next < l.written) {
 			refs = append(refs, QueueRef{l.stream, l.next})

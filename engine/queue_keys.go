@@ -23,7 +23,8 @@ func jobKey(m *record.Record) uint64 {
 type keyLines struct {
 	first   map[uint64]QueueRef
 	links   map[QueueRef]keyLink // most keys have one job, and that has none
-	blocked int                  // jobs that are not first
+	behind  map[uint64]int32     // jobs that are not first, of the keys that have any
+	blocked int                  // all of those
 	grown   bool                 // there were many keys, and a map never shrinks
 }
 
@@ -32,7 +33,7 @@ type keyLink struct{ before, after QueueRef }
 // join puts a job behind the others of its key, and reports whether it is the first.
 func (k *keyLines) join(ref QueueRef, key uint64) (first bool) {
 	if k.first == nil {
-		k.first, k.links = map[uint64]QueueRef{}, map[QueueRef]keyLink{}
+		k.first, k.links, k.behind = map[uint64]QueueRef{}, map[QueueRef]keyLink{}, map[uint64]int32{}
 	}
 	k.grown = k.grown || len(k.first)+k.blocked > queueJobsFew
 	head, held := k.first[key]
@@ -46,9 +47,13 @@ func (k *keyLines) join(ref QueueRef, key uint64) (first bool) {
 	}
 	k.connect(last, ref)
 	k.connect(ref, head)
+	k.behind[key]++
 	k.blocked++
 	return false
 }
+
+// length is how many jobs a key has, provided that it has any.
+func (k *keyLines) length(key uint64) int { return int(k.behind[key]) + 1 }
 
 func (k *keyLines) connect(a, b QueueRef) {
 	k.links[a] = keyLink{k.links[a].before, b}
@@ -68,7 +73,9 @@ func (k *keyLines) leave(ref QueueRef, key uint64) (next QueueRef, freed bool) {
 	delete(k.links, ref)
 	if link.before == link.after {
 		delete(k.links, link.after)
+		delete(k.behind, key)
 	} else {
+		k.behind[key]--
 		k.connect(link.before, link.after)
 	}
 	k.blocked--

@@ -25,7 +25,7 @@ func (q *Queue) limit(s *QueueState) string {
 		return LimitDelayed
 	case s.counts[jobWaiting]+s.counts[jobLeased] >= queueJobsFew && q.host.owner.engine.memoryFull():
 		return LimitMemoryFull
-	case q.overMemoryShare(s.jobCount()):
+	case q.overMemoryShare(s.entries()):
 		return LimitJobMemory
 	}
 	return ""

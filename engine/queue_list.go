@@ -2,6 +2,7 @@ package engine
 
 import (
 	"iter"
+	"math"
 	"slices"
 
 	"ayder/internal/record"
@@ -49,15 +50,18 @@ func (s *QueueState) Backlogs(e *Engine) (all []Backlog) {
 	return all
 }
 
-// Jobs yields those of a partition from an offset on that are Leased, Delayed, or with an empty state either. The
-// times are as for Counts.
-func (s *QueueState) Jobs(from QueueRef, state string, nowMs, leadMs uint64) iter.Seq[ListedJob] {
+// Jobs yields those of a partition from a place to before offset end that are Leased, Delayed, or with an empty state
+// either. The times are as for Counts.
+func (s *QueueState) Jobs(from QueueRef, end uint64, state string, nowMs, leadMs uint64) iter.Seq[ListedJob] {
 	return func(yield func(ListedJob) bool) {
 		l := s.findLane(from.Stream)
 		if l == nil || state == Dead {
 			return
 		}
 		for j := range l.jobs.from(map[string]jobState{Leased: jobLeased, Delayed: jobWaiting}[state], from.Offset) {
+			if j.offset >= end {
+				return
+			}
 			listed := ListedJob{QueueRef{l.stream, j.offset}, Leased, j.attempts(), j.atMs}
 			if !j.awaitsFirstAttempt() {
 				listed.UntilMs -= min(leadMs, j.atMs)
@@ -72,8 +76,22 @@ func (s *QueueState) Jobs(from QueueRef, state string, nowMs, leadMs uint64) ite
 	}
 }
 
+// AwaitsJob reports whether a message is deferred, or lies in one of the Backlogs and was not cancelled or redriven.
+func (s *QueueState) AwaitsJob(ref QueueRef) bool {
+	l := s.findLane(ref.Stream)
+	return l == nil || l.awaitsJob(ref.Offset)
+}
+
+// NextDeferred returns the offset of the first deferred message from a place on, or math.MaxUint64.
+func (s *QueueState) NextDeferred(from QueueRef) uint64 {
+	if l := s.findLane(from.Stream); l != nil {
+		return l.nextDeferred(from.Offset)
+	}
+	return math.MaxUint64
+}
+
 // Finished reports whether the group is done with a message of its topic: that is acknowledged, cancelled or dead.
 func (q *Queue) Finished(ref QueueRef) bool {
 	l := q.state.findLane(ref.Stream)
-	return l != nil && !l.unreached(ref.Offset) && l.jobs.get(ref.Offset).state == 0
+	return l != nil && !l.awaitsJob(ref.Offset) && l.jobs.get(ref.Offset).state == 0
 }

@@ -1,5 +1,7 @@
 package engine
 
+import "ayder/internal/record"
+
 // Jobs are counted by what they take on a leader, so that a follower has memory for them when it comes to lead. Only
 // the leader stops at a limit: applying a change never fails for lack of memory.
 
@@ -10,12 +12,16 @@ func (s *QueueState) jobCount() int {
 	return s.counts[jobWaiting] + s.counts[jobLeased] + s.counts[jobExhausted]
 }
 
+// entries counts the jobs, and what stands in for them.
+func (s *QueueState) entries() int { return s.jobCount() + s.blocks + len(s.backlogs.ranges) }
+
 // jobBytes counts some jobs twice, for the nodes that a dispatcher has changed and does not share yet.
 func (s *QueueState) jobBytes(ordered bool) int64 {
-	n := int64(s.jobCount())
+	n := int64(s.jobCount() + s.blocks)
 	size := (n+min(n, queueUnsharedMax))*queueJobBytes + int64(s.counts[jobExhausted])*queueReasonBytes
+	size += int64(len(s.backlogs.ranges)) * queueBacklogBytes
 	if ordered {
-		size += n * queueKeyBytes
+		size += int64(s.jobCount()) * queueKeyBytes
 	}
 	return size
 }
@@ -44,6 +50,13 @@ func (q *Queue) overMemoryShare(jobs int) bool {
 	return jobs >= queueJobsLeast && e.JobBytes() >= most+most/4
 }
 
+// mayRecall reports whether deferred messages may get jobs. That goes on far beyond the limit for new ones: the memory
+// may be taken by nothing but deferred messages, and only this frees it.
+func (d *Dispatcher) mayRecall() bool {
+	e := d.engine()
+	return e.JobBytes() < e.config.JobBytesMax*3/2 || d.state.jobCount() < queueJobsLeast
+}
+
 // mayOrder reports whether there is memory for the keys of the group's jobs.
 func (q *Queue) mayOrder() bool {
 	e := q.host.owner.engine
@@ -54,10 +67,16 @@ func (q *Queue) mayOrder() bool {
 // each in its own copy of the nodes. So now and then the dispatcher sets its tables aside, and the applied state takes
 // them over once it has come as far.
 type jobShare struct {
-	unshared int    // jobs at most that the dispatcher has added or copied since it last did
-	inFlight int    // sections that were flushed and not applied
-	aside    []lane // only stream and jobs
-	ahead    int    // sections by which those are ahead of the applied state
+	unshared int // jobs at most that the dispatcher has added or copied since it last did
+	inFlight int // sections that were flushed and not applied
+	aside    []asideTable
+	ahead    int // sections by which those are ahead of the applied state
+}
+
+type asideTable struct {
+	stream record.Stream
+	which  int // of lane.tables
+	table  jobTable
 }
 
 // unshare notes that a job changes. That copies its leaf, unless it is the newest, whose leaf is changing anyway.
@@ -76,8 +95,10 @@ func (d *Dispatcher) share() {
 		return
 	}
 	for l := range d.state.allLanes {
-		if !l.jobs.shared && !l.jobs.empty() {
-			s.aside = append(s.aside, lane{stream: l.stream, jobs: l.jobs.clone()})
+		for i, t := range l.tables() {
+			if !t.shared && !t.empty() {
+				s.aside = append(s.aside, asideTable{l.stream, i, t.clone()})
+			}
 		}
 	}
 	s.unshared, s.ahead = 0, s.inFlight
@@ -95,10 +116,10 @@ func (d *Dispatcher) handOver() {
 	if d.shared.ahead != 0 {
 		return
 	}
-	for _, l := range d.shared.aside {
-		own := &d.queue.state.lane(l.stream).jobs
+	for _, a := range d.shared.aside {
+		own := d.queue.state.lane(a.stream).tables()[a.which]
 		own.recycle()
-		*own = l.jobs
+		*own = a.table
 	}
 	d.shared.aside = nil
 }

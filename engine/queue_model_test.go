@@ -1,12 +1,15 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
+	"iter"
 	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
 
+	"ayder/internal/codec"
 	"ayder/internal/record"
 	"ayder/test/testkit"
 )
@@ -69,9 +72,12 @@ func (r *refQueue) count(state refState) (n uint64) {
 type queueModel struct {
 	*world
 	random   *rand.Rand
+	config   Config
 	settings QueueSettings
-	receipts []Receipt  // all that were ever given, committed or not
-	foreign  []QueueRef // what others have written to the dead-letter topic
+	changes  map[changeKind]int // that takes have made
+	gave     int                // the lane that has given the last job, or -1 if the term has changed since
+	receipts []Receipt          // all that were ever given, committed or not
+	foreign  []QueueRef         // what others have written to the dead-letter topic
 
 	ahead, committed refQueue
 	inFlight         []refQueue // after each batch that was appended and not applied
@@ -83,11 +89,19 @@ type queueModel struct {
 }
 
 func newQueueModel(t *testing.T, seed uint64) *queueModel {
-	m := &queueModel{random: rand.New(rand.NewPCG(seed, 24))}
-	m.world = newWorld(t, Config{Shards: 1 + m.random.IntN(4)})
+	m := &queueModel{random: rand.New(rand.NewPCG(seed, 24)), changes: map[changeKind]int{}, gave: -1}
+	m.config = Config{Shards: 1 + m.random.IntN(4)}
+	switch seed / 2 % 3 {
+	case 1: // all that waits is deferred, for a while
+		m.config.MemoryFull = func() bool { return m.now/200%4 > 0 }
+	case 2: // and a scan gives each key only a job or two
+		m.config.JobBytesMax = 3000
+	}
+	m.world = newWorld(t, m.config)
 	m.settings = QueueSettings{
 		LeaseMs: 60, BackoffMs: 10 * m.random.Uint64N(2), BackoffMaxMs: 25, MaxAttempts: m.random.Uint32N(5),
 		MaxInFlight: 1 + m.random.Uint32N(30), Ordered: seed%2 == 0, DeadTopic: "dead",
+		Dispatch: Dispatch(seed / 6 % 3),
 	}
 	m.topic("dead", 1)
 	m.configureQueue(m.topic("t", 3), "g", m.settings)
@@ -120,8 +134,13 @@ func (m *queueModel) commitAll() {
 
 func (m *queueModel) produceSome() {
 	t := m.e.Topic([]byte("t"))
-	for range 1 + m.random.IntN(8) {
+	burst := m.random.IntN(20) == 0 // of one key or two, over more than a block
+	first := m.random.Uint32N(12)
+	for range 1 + m.random.IntN(map[bool]int{false: 8, true: 100}[burst]) {
 		n := m.random.Uint32N(12)
+		if burst {
+			n = (first + n%2*3) % 12
+		}
 		p, line := t.Partition(n%t.Partitions()), refMessage{}
 		if n < 9 {
 			line.key = fmt.Sprint(n % 7) // so some keys are in two partitions
@@ -196,17 +215,85 @@ func (m *queueModel) eligible(line *refMessage) (may, must bool) {
 	return true, must
 }
 
+// from yields the unfinished messages from ref on, and others in place of the finished.
+func (m *queueModel) from(ref QueueRef) iter.Seq[QueueMessage] {
+	return func(yield func(QueueMessage) bool) {
+		for end := min(m.e.Partition(ref.Stream).Next(), ref.Offset+1+m.random.Uint64N(90)); ref.Offset < end; {
+			line := cmp.Or(m.ahead.find(ref), new(refMessage))
+			if slices.Contains(m.foreign, ref) || !yield(QueueMessage{Record: line.message(), DueMs: line.atMs}) {
+				return
+			}
+			ref.Offset++
+		}
+	}
+}
+
+// owed returns a message that must be handed out, from one of the lanes that among accepts.
+func (m *queueModel) owed(d *Dispatcher, among func(lane int) bool) *refMessage {
+	for i := range m.ahead.messages {
+		line := &m.ahead.messages[i]
+		l := d.state.findLane(line.ref.Stream)
+		limited := d.Limit() != "" && l.jobs.get(line.ref.Offset).state == 0 &&
+			(l.deferredAt(line.ref.Offset) == nil || !d.mayRecall())
+		if !among(d.state.laneIndex(line.ref.Stream)) || limited {
+			continue
+		}
+		if _, must := m.eligible(line); must {
+			return line
+		}
+	}
+	return nil
+}
+
+// checkTurn is called before a job of a lane is leased.
+func (m *queueModel) checkTurn(d *Dispatcher, lane int) {
+	earlier := func(other int) bool {
+		switch {
+		case m.settings.Dispatch == DispatchPriority:
+			return other < lane
+		case m.settings.Dispatch == DispatchBatched || m.gave < 0 || len(d.state.dead) > 0:
+			return false
+		}
+		place := func(i int) int { return (i - m.gave + 2) % 3 }
+		return place(other) < place(lane)
+	}
+	if line := m.owed(d, earlier); line != nil {
+		m.t.Fatalf("at %d lane %d goes before %+v, after lane %d", m.now, lane, *line, m.gave)
+	}
+}
+
+func (m *queueModel) countChanges(d *Dispatcher, from int) {
+	r := codec.NewReader(d.body[from:])
+	if from == 0 && r.Len() > 0 {
+		readShortName(&r)
+	}
+	for c := range readQueueChanges(&r) {
+		m.changes[c.kind]++
+	}
+}
+
 func (m *queueModel) take() {
 	m.sweep()
 	m.decide(m.queue(), func(d *Dispatcher) {
-		for ref, _, ok := d.Next(m.now); ok; ref, _, ok = d.Next(m.now) {
-			if slices.Contains(m.foreign, ref) && d.Drop(ref) {
+		d.AllowDeferring(true)
+		defer m.countChanges(d, len(d.body))
+		for ref, from, ok := d.Next(m.now); ok; ref, from, ok = d.Next(m.now) {
+			if d.Drop(ref) {
 				continue
 			}
 			line := m.ahead.find(ref)
 			if line == nil {
 				m.t.Fatalf("%v is over, and is looked at again", ref)
 			}
+			if due := d.Due(m.now, 3); from == SourceJobs && due[0] != ref {
+				m.t.Fatalf("%v is next, and %v are listed as due", ref, due)
+			}
+			if d.Passes(ref, from, QueueMessage{Record: line.message(), DueMs: line.atMs}, m.now) {
+				d.Pass(ref, from, m.from(ref), m.now)
+				continue
+			}
+			lane := d.state.laneIndex(ref.Stream)
+			m.checkTurn(d, lane)
 			r, leased := d.Offer(ref, line.message(), line.atMs, m.now, m.now+m.settings.LeaseMs)
 			if !leased {
 				continue
@@ -221,12 +308,11 @@ func (m *queueModel) take() {
 			m.ahead.totals.Delivered++
 			m.ahead.totals.Retried += uint64(min(r.Delivery-1, 1))
 			m.receipts = append(m.receipts, r)
+			m.gave = min(lane, 2)
 			return
 		}
-		for i := range m.ahead.messages {
-			if _, must := m.eligible(&m.ahead.messages[i]); must {
-				m.t.Fatalf("at %d %+v is kept back", m.now, m.ahead.messages[i])
-			}
+		if line := m.owed(d, func(int) bool { return true }); line != nil {
+			m.t.Fatalf("at %d %+v is kept back", m.now, *line)
 		}
 	})
 }
@@ -425,6 +511,7 @@ func (m *queueModel) lose() {
 	}
 	m.frames = m.frames[:len(m.frames)-len(m.inFlight)+kept]
 	m.ahead, m.inFlight = m.committed.clone(), nil
+	m.gave = -1
 	m.start(m.e)
 }
 
@@ -447,7 +534,8 @@ func (m *queueModel) checkpointStep() {
 
 func (m *queueModel) restart() {
 	m.lose()
-	e := m.recovered(Config{Shards: 1 + m.random.IntN(4)}, m.saved, m.savedAt)
+	m.config.Shards = 1 + m.random.IntN(4)
+	e := m.recovered(m.config, m.saved, m.savedAt)
 	sameState(m.t, m.e, e)
 	m.start(e)
 	m.capture = nil
@@ -502,17 +590,23 @@ func TestQueueAgainstModel(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
 	var sum QueueTotals
-	for seed := range testkit.BriefOrLong[uint64](10, 400) {
+	changes := map[changeKind]int{}
+	for seed := range testkit.BriefOrLong[uint64](18, 400) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			got := runQueueModel(t, seed, 3000).ahead.totals
+			m := runQueueModel(t, seed, 3000)
+			for kind, n := range m.changes {
+				changes[kind] += n
+			}
+			got := m.ahead.totals
 			sum = QueueTotals{
 				sum.Delivered + got.Delivered, sum.Retried + got.Retried, sum.Acked + got.Acked, sum.Dead + got.Dead,
 				sum.Expired + got.Expired, sum.Cancelled + got.Cancelled,
 			}
 		})
 	}
-	t.Logf("%+v", sum)
-	if min(sum.Retried, sum.Acked, sum.Dead, sum.Expired, sum.Cancelled) < 100 {
+	t.Logf("%+v, with the changes %v", sum, changes)
+	if min(sum.Retried, sum.Acked, sum.Dead, sum.Expired, sum.Cancelled) < 100 ||
+		min(changes[changeDeferDelayed], changes[changeDeferBlocked], changes[changeBlockDate]) < 10 {
 		t.Error("the runs have hardly done anything")
 	}
 }
@@ -535,6 +629,9 @@ func TestSalvageOfQueues(t *testing.T) {
 			}
 			if percent == 0 {
 				sameState(t, v.Engine, m.e)
+			} else {
+				v.damage.Holes = []Hole{{}}
+				v.searchAllBlocked()
 			}
 			again := m.recovered(Config{}, checkpointOf(v.Engine), len(m.frames))
 			sameState(t, again, v.Engine)
@@ -543,7 +640,8 @@ func TestSalvageOfQueues(t *testing.T) {
 			for _, line := range m.ahead.messages {
 				l := s.findLane(line.ref.Stream)
 				if line.ref.Stream.Topic == topic.ID() && l != nil && line.ref.Offset < l.next && !line.spared &&
-					line.ref.Offset >= again.floorOf(l.stream) && s.job(line.ref).state == 0 {
+					line.ref.Offset >= again.floorOf(l.stream) && s.job(line.ref).state == 0 &&
+					!s.AwaitsJob(line.ref) {
 					t.Fatalf("seed %d, %d%% missing: %+v is lost", seed, percent, line)
 				}
 			}

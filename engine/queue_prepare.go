@@ -2,6 +2,7 @@ package engine
 
 // jobWalk visits the jobs of one state, a few in each call of Prepare.
 type jobWalk struct {
+	table  func(*lane) *jobTable
 	state  jobState
 	visit  func(QueueRef, job)
 	lane   int    // in the order of allLanes
@@ -29,6 +30,8 @@ func (q *Queue) Dispatcher() *Dispatcher {
 		d.joinKey(ref, j.key)
 		d.enqueue(ref, j, j.atMs)
 	})
+	d.scheduleBlocksByDate()
+	d.unlisted = d.state.backlogs.sortedKeys()
 	q.dispatcher = d
 	return d
 }
@@ -37,7 +40,7 @@ func (q *Queue) Dispatcher() *Dispatcher {
 // that wait for a date looked at again. After the first call it does that for far dates, because 0.2.0 has logged them
 // with its lead.
 func (d *Dispatcher) SetTime(nowMs, leadMs uint64) {
-	d.nowMs = nowMs
+	d.nowMs, d.idle = nowMs, idleLanes{}
 	shrunk := leadMs+queueLeadSlackMs < d.leadMsMax
 	d.leadMs, d.leadMsMax = leadMs, max(d.leadMsMax, leadMs)
 	if d.timed && !shrunk {
@@ -45,7 +48,9 @@ func (d *Dispatcher) SetTime(nowMs, leadMs uint64) {
 	}
 	d.timed, d.leadMsMax = true, leadMs
 	afterMs := nowMs
-	if !shrunk {
+	if shrunk {
+		d.scheduleBlocksByDate()
+	} else {
 		afterMs += queueBackoffMsMax
 	}
 	d.walk(jobWaiting, func(ref QueueRef, j job) {
@@ -55,31 +60,51 @@ func (d *Dispatcher) SetTime(nowMs, leadMs uint64) {
 	})
 }
 
+// scheduleBlocksByDate forgets what was worked out with another lead. A date is early enough with any.
+func (d *Dispatcher) scheduleBlocksByDate() {
+	if d.state.blocks == 0 {
+		return
+	}
+	for _, s := range d.scans {
+		s.delayed.at = blockStart(s.delayed.at)
+	}
+	visit := func(ref QueueRef, j job) {
+		if b := blockOf(j); b.dueMs != b.dateMs {
+			d.scheduleBlock(d.state.findLane(ref.Stream), b.first, b.dateMs)
+		}
+	}
+	delayed := func(l *lane) *jobTable { return &l.delayed.table }
+	d.walks = append(d.walks, jobWalk{table: delayed, state: jobWaiting, visit: visit})
+}
+
 func (d *Dispatcher) walk(state jobState, visit func(QueueRef, job)) {
 	if d.state.counts[state] > 0 {
-		d.walks = append(d.walks, jobWalk{state: state, visit: visit})
+		d.walks = append(d.walks, jobWalk{table: func(l *lane) *jobTable { return &l.jobs }, state: state, visit: visit})
 	}
 }
 
 // Prepared reports whether d may decide.
-func (d *Dispatcher) Prepared() bool { return len(d.walks) == 0 }
+func (d *Dispatcher) Prepared() bool { return len(d.walks)+len(d.unlisted) == 0 }
 
 // Prepare looks at up to so many jobs, and returns how many of these steps it has not needed.
 func (d *Dispatcher) Prepare(steps int) (left int) {
+	for ; steps > 0 && len(d.unlisted) > 0; steps-- {
+		d.awaitScan(d.state.findLane(d.unlisted[0].stream), d.unlisted[0].key)
+		d.work(1)
+		d.unlisted = d.unlisted[1:]
+	}
+	if len(d.unlisted) == 0 {
+		d.unlisted = nil
+	}
 	var some [queueNodeSize]job // a visit may change the table
-	for s := &d.state; steps > 0 && !d.Prepared(); {
+	for s := &d.state; steps > 0 && len(d.walks) > 0; {
 		w, n := &d.walks[0], 0
-		var l *lane
-		switch dead := w.lane - len(s.lanes); {
-		case dead < 0:
-			l = &s.lanes[w.lane]
-		case dead < len(s.dead):
-			l = &s.dead[dead]
-		default:
+		if w.lane >= s.laneCount() {
 			d.walks = d.walks[1:]
 			continue
 		}
-		for j := range l.jobs.from(w.state, w.offset) {
+		l := s.laneAt(w.lane)
+		for j := range w.table(l).from(w.state, w.offset) {
 			some[n] = j
 			n = n + 1
 			if n == min(steps, len(some)) {

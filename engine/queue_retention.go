@@ -36,10 +36,7 @@ func (q *Queue) needs(p *Partition) uint64 {
 	s := &q.state
 	switch l := s.findLane(p.stream); {
 	case l != nil:
-		for j := range l.jobs.all {
-			return min(j.offset, l.next)
-		}
-		return l.next
+		return l.firstUnfinished()
 	case p.stream.Topic == s.Topic:
 		return 0
 	case p.stream == s.move.Stream:

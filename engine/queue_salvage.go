@@ -32,6 +32,25 @@ func (v *Salvager) reserveForQueues() error {
 	return nil
 }
 
+// searchAllBlocked has the groups look at all their blocked messages once. The missing frames may have had the only
+// word of a key's backlog, and a scan gives a job to each message that it finds in none.
+func (v *Salvager) searchAllBlocked() {
+	if len(v.damage.Holes)+len(v.dropped) == 0 {
+		return
+	}
+	for _, shard := range v.shards {
+		for q := range shard.queues.All {
+			q.state.own()
+			for l := range q.state.allLanes {
+				if l.blocked.messages > 0 {
+					q.state.setBacklog(l, 0, Range{0, l.next}) // no key hashes to 0, and no job is in front of offset 0
+				}
+			}
+			q.charge()
+		}
+	}
+}
+
 // prepareQueue brings a queue group into a state to which the command applies. If the missing frames leave a message's
 // fate in doubt, it is handed out again.
 func (v *Salvager) prepareQueue(host *Partition, sec *section) error {
@@ -91,6 +110,8 @@ func (v *Salvager) prepareChange(s *QueueState, c *queueChange) error {
 		upTo++
 	case changeSkip:
 		seen = c.to
+	case changeDeferDelayed, changeDeferBlocked:
+		seen = c.ref.Offset + min(c.n, deferredBlockSize)
 	case changeCancel:
 		return v.reserve(c.ref.Stream, seen)
 	case changeMove:
@@ -107,12 +128,19 @@ func (v *Salvager) prepareChange(s *QueueState, c *queueChange) error {
 	if err := v.reserve(l.stream, seen); err != nil {
 		return err
 	}
+	if set := l.deferredAt(c.ref.Offset); set != nil && upTo > c.ref.Offset { // its first attempt is missing
+		s.recall(l, set, job{offset: c.ref.Offset, state: jobWaiting})
+		s.counts[jobWaiting]++
+	}
 	if s.job(c.ref).state != 0 { // it may be above the cursor
 		return nil
 	}
 	if l.stream.Topic != s.Topic { // a redrive may be missing
 		l.written = max(l.written, seen)
 		l.end = max(l.end, min(seen, c.ref.Offset+1))
+		if c.kind >= changeDeferDelayed {
+			l.end = max(l.end, seen)
+		}
 	}
 	// The change's own message gets a job even below the floor: only a change that applies removes a finished lane.
 	l.next = max(l.next, min(c.ref.Offset, v.floorOf(l.stream)))
@@ -122,7 +150,7 @@ func (v *Salvager) prepareChange(s *QueueState, c *queueChange) error {
 	}
 	for ; l.next < upTo; l.next++ {
 		if !l.passes(l.next) {
-			l.add(job{offset: l.next, state: jobWaiting})
+			l.jobs.insert(job{offset: l.next, state: jobWaiting})
 			s.counts[jobWaiting]++
 		}
 	}

@@ -36,7 +36,8 @@ type QueueTotals struct {
 // QueueState is all that the log says about a queue group.
 //
 // In each partition the group has a cursor. Messages from there on cost nothing, however many they are. Below it, a
-// message is done unless it has a job. So one that is never acknowledged costs one job, whatever happens behind it.
+// message is done unless it has a job or is deferred. So one that is never acknowledged costs one job, whatever happens
+// behind it.
 type QueueState struct {
 	Name     string
 	Topic    uint32
@@ -50,6 +51,9 @@ type QueueState struct {
 	flagged bool                  // the open or last move's letters have record.FlagLetter, on any node
 	counts  [jobExhausted + 1]int // of jobs, by state
 	shared  bool                  // a clone has the same lanes
+
+	blocks   int // of deferred messages, in all lanes
+	backlogs keyBacklogs
 }
 
 // lane is a partition that a queue group reads.
@@ -64,6 +68,9 @@ type lane struct {
 	next   uint64 // the cursor
 	jobs   jobTable
 
+	delayed, blocked deferredSet // those that wait for their time, and those that wait for their key
+	backlogs         int         // keys that have one in this lane
+
 	// passed are the offsets above the cursor that it will pass over, in order: messages that were cancelled, and
 	// letters that were redriven singly. Only those may have a job up there. Clones share it, so it is never changed.
 	passed []uint64
@@ -74,8 +81,22 @@ type lane struct {
 }
 
 func (s *QueueState) clone() QueueState {
-	s.shared = true
+	s.shared, s.backlogs.shared = true, true
 	return *s
+}
+
+// tables are those of the jobs, the delayed messages and the blocked ones.
+func (l *lane) tables() [3]*jobTable {
+	return [...]*jobTable{&l.jobs, &l.delayed.table, &l.blocked.table}
+}
+
+// firstUnfinished is the offset below which the group is done with all messages.
+func (l *lane) firstUnfinished() uint64 {
+	first := min(l.next, l.nextDeferred(0))
+	for j := range l.jobs.all {
+		return min(first, j.offset)
+	}
+	return first
 }
 
 // own must precede a change of a lane.
@@ -85,7 +106,9 @@ func (s *QueueState) own() {
 		s.dead = slices.Clone(s.dead)
 		s.shared = false
 		for l := range s.allLanes {
-			l.jobs.shared = true
+			for _, t := range l.tables() {
+				t.shared = true
+			}
 		}
 	}
 }
@@ -124,6 +147,24 @@ func (s *QueueState) allLanes(yield func(*lane) bool) {
 	}
 }
 
+func (s *QueueState) laneCount() int { return len(s.lanes) + len(s.dead) }
+
+// laneAt counts in the order of allLanes.
+func (s *QueueState) laneAt(i int) *lane {
+	if i < len(s.lanes) {
+		return &s.lanes[i]
+	}
+	return &s.dead[i-len(s.lanes)]
+}
+
+// laneIndex is the reverse of laneAt.
+func (s *QueueState) laneIndex(stream record.Stream) int {
+	if stream.Topic == s.Topic {
+		return int(stream.Partition)
+	}
+	return len(s.lanes) + slices.IndexFunc(s.dead, func(l lane) bool { return l.stream == stream })
+}
+
 // job returns a message's job, or the zero job if it has none.
 func (s *QueueState) job(ref QueueRef) job {
 	if l := s.findLane(ref.Stream); l != nil {
@@ -150,6 +191,12 @@ const (
 	changeCancel  changeKind = 12 // the message is cancelled, whether it has a job or not
 	changePick    changeKind = 13 // the dead letter alone is given back, at the date to
 	changePurge   changeKind = 14 // all jobs but the exhausted ones end; n messages count as cancelled
+
+	changeDeferDelayed   changeKind = 15 // n messages from ref on are deferred; none is due before the date to
+	changeDeferBlocked   changeKind = 16 // likewise, and they wait for their keys
+	changeKeyBacklog     changeKind = 17 // the key's blocked messages lie from ref up to offset to; both 0: it has none
+	changeBlockDate      changeKind = 18 // no delayed message of ref's block is due before the date to
+	changeExpireDeferred changeKind = 19 // the messages that were deferred with ref, from there up to offset to, are gone
 )
 
 // queueChange is one step of a queue group. It holds the outcome of a decision, so applying it needs no clock, no
@@ -216,6 +263,10 @@ func (s *QueueState) apply(c *queueChange) error {
 		if err := s.changeJob(l, c); err != nil {
 			return err
 		}
+	case c.kind >= changeDeferDelayed:
+		if err := s.changeDeferred(l, c); err != nil {
+			return err
+		}
 	default:
 		if err := s.control(l, c); err != nil {
 			return err
@@ -225,7 +276,9 @@ func (s *QueueState) apply(c *queueChange) error {
 		l.catchUp()
 	}
 	if dead || c.kind == changePurge {
-		s.dead = slices.DeleteFunc(s.dead, func(l lane) bool { return l.next == l.written && l.jobs.empty() })
+		s.dead = slices.DeleteFunc(s.dead, func(l lane) bool {
+			return l.next == l.written && l.jobs.empty() && l.blocked.messages+l.delayed.messages == 0 && l.backlogs == 0
+		})
 	}
 	return nil
 }
@@ -255,12 +308,15 @@ func (s *QueueState) changeJob(l *lane, c *queueChange) error {
 		j.reason = c.text
 	}
 	readable := (l.stream.Topic == s.Topic && l.next < math.MaxUint64) || l.next < l.end
-	switch {
+	switch set := l.deferredAt(j.offset); {
+	case set != nil && c.kind <= changeLease:
+		j.key = c.key
+		s.recall(l, set, j)
 	case old.state == 0 && (c.kind > changeLease || j.offset != l.next || !readable):
 		return ErrDiverged
 	case old.state == 0:
 		j.key = c.key
-		l.add(j)
+		l.jobs.insert(j)
 		l.next++
 	case c.kind <= changeExhaust:
 		l.jobs.replace(j)

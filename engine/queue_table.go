@@ -267,8 +267,15 @@ func (t *jobTable) tryPush(j job) bool {
 	return true
 }
 
-// insert adds a job anywhere. It copies a node on each level, so it is much slower than push.
+// insert adds a job anywhere.
 func (t *jobTable) insert(j job) {
+	if t.empty() || j.offset > t.last() {
+		t.push(j)
+		return
+	}
+	if t.tryInsert(j) {
+		return
+	}
 	nodes := t.with(j)
 	*t = nodes[0]
 	if len(nodes) > 1 {
@@ -276,7 +283,34 @@ func (t *jobTable) insert(j job) {
 	}
 }
 
-// with returns the nodes that take the place of t once it has j.
+// last is the highest offset of a table that is not empty.
+func (t *jobTable) last() uint64 {
+	for t.children != nil {
+		t = &t.children[len(t.children)-1]
+	}
+	return t.first + uint64(t.jobs[len(t.jobs)-1].place>>2)
+}
+
+// tryInsert succeeds if the job's leaf has space for it.
+func (t *jobTable) tryInsert(j job) bool {
+	if j.offset < t.first || len(t.jobs) == queueNodeSize || (t.children == nil && j.offset-t.first >= jobLeafSpan) {
+		return false
+	}
+	t.own()
+	if t.children == nil {
+		i := t.search(j.offset)
+		for n := len(t.jobs); n > i; n-- {
+			t.put(n, t.at(n-1))
+		}
+		t.put(i, j)
+	} else if !t.children[t.childIndex(j.offset)].tryInsert(j) {
+		return false
+	}
+	t.note(j.state, j.atMs, j.dueMs)
+	return true
+}
+
+// with returns the nodes that take the place of t once it has j. It copies a node on each level.
 func (t *jobTable) with(j job) (nodes []jobTable) {
 	if t.children == nil {
 		for i, j := range slices.Insert(slices.Collect(t.all), t.search(j.offset), j) {
@@ -400,24 +434,28 @@ func (t *jobTable) absorb(next *jobTable) bool {
 }
 
 // all yields the jobs in the order of their offsets. The table must not change meanwhile.
-func (t *jobTable) all(yield func(job) bool) { t.walk(0, 0, yield) }
+func (t *jobTable) all(yield func(job) bool) { t.from(0, 0)(yield) }
 
-// from is like all for the jobs of one state, from an offset on. It does not look at nodes that have none.
+// from is like all for the jobs of one state, or with 0 of any, from an offset on.
 func (t *jobTable) from(state jobState, offset uint64) iter.Seq[job] {
-	return func(yield func(job) bool) { t.walk(state, offset, yield) }
+	return func(yield func(job) bool) {
+		hasState := func(node *jobTable) bool { return state == 0 || node.dueMs(state) != neverMs }
+		t.walk(offset, hasState, func(j job) bool { return (state != 0 && j.state != state) || yield(j) })
+	}
 }
 
-func (t *jobTable) walk(state jobState, from uint64, yield func(job) bool) bool {
-	if state != 0 && t.dueMs(state) == neverMs {
+// walk yields the jobs from an offset on, but leaves out the nodes that enters refuses.
+func (t *jobTable) walk(from uint64, enters func(*jobTable) bool, yield func(job) bool) bool {
+	if !enters(t) {
 		return true
 	}
 	for i := t.search(from); i < len(t.jobs); i++ {
-		if j := t.at(i); (state == 0 || j.state == state) && !yield(j) {
+		if !yield(t.at(i)) {
 			return false
 		}
 	}
 	for i := t.childIndex(from); i < len(t.children); i++ {
-		if !t.children[i].walk(state, from, yield) {
+		if !t.children[i].walk(from, enters, yield) {
 			return false
 		}
 	}

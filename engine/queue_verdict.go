@@ -102,8 +102,7 @@ func (d *Dispatcher) fail(ref QueueRef, j job, retryMs uint64, reason string) {
 func (d *Dispatcher) backoff(ref QueueRef, j job) uint64 {
 	h := uint64(0)
 	for _, n := range [...]uint64{d.state.ID, uint64(ref.Stream.Partition), ref.Offset, uint64(j.deliveries)} {
-		h = (h ^ n) * 0xbf58476d1ce4e5b9
-		h ^= h >> 31
+		h = mix(h, n)
 	}
 	s := &d.state.Settings
 	most := min(s.backoff(j.attempts())*5/4, s.BackoffMaxMs)

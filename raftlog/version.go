@@ -29,7 +29,7 @@ const (
 	VersionIncrements Version = 14
 	// VersionDeadlines has journals with notes, and the saved states of joins with deadlines and of guarded sessions.
 	VersionDeadlines Version = 14
-	// VersionDispatch has queue groups that dispatch by priority or fairly, and that park messages.
+	// VersionDispatch has queue groups that dispatch by priority or fairly, and that defer messages.
 	VersionDispatch Version = 14
 	// VersionSmallSections has idempotency keys that cover several sections.
 	VersionSmallSections Version = 14
