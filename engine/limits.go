@@ -114,6 +114,8 @@ const (
 	queueReasonBytes  = 320              // and for why it was given up
 	queueBacklogBytes = 160              // for the backlog of a key, which a leader holds twice
 
+	deferredBlockSize     = 64       // offsets that share an entry; at worst, each is read once for each of the others
+	queueLineShareMax     = 256      // jobs that a scan gives one key
 	queueWaitingKept      = 16 << 10 // waiting jobs of one group, from which on it defers messages
 	queueLineKept         = 64       // jobs of a key that it keeps even so
 	queueDeferredBytesMax = 1 << 10  // a larger delayed message is deferred only if memory is short

@@ -17,9 +17,6 @@ import (
 // This file has that state, and the changes to it. queue_defer.go decides what to defer, and queue_scan.go finds it
 // again. Decision 0058 has the costs.
 
-// deferredBlockSize is how many offsets share an entry. At worst, each of them is read once for each of the others.
-const deferredBlockSize = 64
-
 // deferredBlock is the deferred messages among deferredBlockSize offsets.
 type deferredBlock struct {
 	first  uint64 // a multiple of deferredBlockSize

@@ -190,7 +190,7 @@ func (d *Dispatcher) dropSpentBacklog(l *lane, ref QueueRef) bool {
 // lineShare is how many jobs a scan gives a key. All keys together get a quarter of the memory for jobs.
 func (d *Dispatcher) lineShare() int {
 	jobs := d.engine().config.JobBytesMax / 4 / (queueJobBytes + queueKeyBytes)
-	return int(min(max(jobs/int64(max(len(d.state.backlogs.ranges), 1)), 1), QueueRunMax))
+	return int(min(max(jobs/int64(max(len(d.state.backlogs.ranges), 1)), 1), queueLineShareMax))
 }
 
 // staysBlocked reports whether the running scan leaves a message where it is.

@@ -159,9 +159,13 @@ func TestFullMemoryStopsJobsFromPilingUp(t *testing.T) {
 	s := servertest.Start(t, servertest.Options{})
 	c := s.Connect(t)
 	const produce, take = "/broker/topics/jobs/produce-ndjson?partition=0", "/broker/queues/jobs/w/take"
-	c.MustDo(t, "POST", produce+"&delay_ms=3600000", strings.Repeat("1\n", 2000))
+	var delayed []byte
+	for key := range 2000 { // the first message of a key is never deferred
+		delayed = fmt.Appendf(delayed, `{"key":"%d","value":"1","delay_ms":3600000}`+"\n", key)
+	}
+	c.MustDo(t, "POST", produce+"&envelope=1", string(delayed))
 	c.MustDo(t, "POST", produce, `"due"`)
-	c.MustDo(t, "PUT", "/broker/queues/jobs/w", "{}")
+	c.MustDo(t, "PUT", "/broker/queues/jobs/w", `{"ordered":true}`)
 	for _, step := range []struct {
 		full bool
 		want string

@@ -30,7 +30,7 @@ var anything = theme{name: "anything", nodes: []int{1, 1, 3}}
 var (
 	catchingUp = theme{
 		name: "catching up", nodes: []int{3, 3, 3, 3, 3, 5},
-		work:   "compaction keys errands compressed outer-join counters",
+		work:   "compaction keys errands chores compressed outer-join counters",
 		faults: "missed-change transfer checkpoint kill power",
 		drill: "absence absence wipe damage damage last-copy last-copy lost-file sidecar overflow raft-state " +
 			"behind-backup stalled-leader stalled-leader",
@@ -98,8 +98,8 @@ var themes = []theme{
 	anything, catchingUp, handOvers, restores,
 	{
 		name: "queues and runners", nodes: []int{1, 1, 1, 3},
-		subject: "workers leases errands push",
-		work:    "workers leases pipeline schedule link-push link-pull compressed",
+		subject: "workers leases errands chores chores push",
+		work:    "workers leases chores pipeline schedule link-push link-pull compressed",
 		faults:  "kill power stop reset transfer isolate checkpoint client-kill",
 	},
 	{

@@ -35,6 +35,14 @@ var (
 	pipePieceBytesMax int
 	//go:linkname pipeRowsBytes ayder/broker/eval.pipeRowsBytes
 	pipeRowsBytes int
+	//go:linkname queueWaitingKept ayder/engine.queueWaitingKept
+	queueWaitingKept int
+	//go:linkname queueLineKept ayder/engine.queueLineKept
+	queueLineKept int
+	//go:linkname queueLineShareMax ayder/engine.queueLineShareMax
+	queueLineShareMax int64
+	//go:linkname deferredBlockSize ayder/engine.deferredBlockSize
+	deferredBlockSize uint64
 )
 
 // shrinkLimits makes most limits so small that a short run meets them. Each keeps its value in some runs, because one
@@ -49,9 +57,19 @@ func (w *world) shrinkLimits() {
 	stepsMin = pick(stepsMin, 3+rand.Int64N(10))
 	cacheEntries = pick(cacheEntries, 2, 4, 16)
 	w.shortWriteOneIn = pick(0, 3, 20)
+	deferredBlockSize = pick(deferredBlockSize, 4) // before any queue group has a block
+	w.shrinkQueues()
 	w.note("summaries have %d segments, %d sidecars are open, steps inline %d bytes, points follow %d steps, "+
 		"%d entries are cached, and one write in %d is short",
 		summarySegments, sidecarsMax, inlineBytes, stepsMin, cacheEntries, w.shortWriteOneIn)
+}
+
+// shrinkQueues has the groups defer nearly all that waits, and find it again a few jobs at a time.
+func (w *world) shrinkQueues() {
+	queueWaitingKept, queueLineKept = pick(0, 0, 3), pick(1, 2)
+	queueLineShareMax = pick[int64](1, 2, 8)
+	w.note("a queue group keeps %d waiting jobs and %d of a key, a scan gives a key %d, and blocks have %d offsets",
+		queueWaitingKept, queueLineKept, queueLineShareMax, deferredBlockSize)
 }
 
 // shrinkPipelines makes a small state large: its save takes many steps, and so do the rows of one window.
