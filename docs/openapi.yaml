@@ -5329,6 +5329,7 @@ components:
         ordered: {type: boolean, default: false, description: 'hand out the messages of each key one at a time, in order'}
         dead_letter_topic: {type: string, description: '`TOPIC.GROUP.dead` for a new group, unless that may be the topic of another tenant; created with the first dead letter'}
         paused: {type: boolean, default: false, description: hand out nothing}
+        dispatch: {enum: [batched, priority, fair], default: batched, description: 'where the next job comes from. `batched`: retries that are due, then a run of messages from each partition. `priority`: the lowest-numbered partition that has a job ready. `fair`: each partition that has a job ready, in turn. Until all nodes run 0.9.0, the last two get 503 `not_upgraded`'}
     QueueSet:
       type: object
       required: [ok, topic, group, settings]

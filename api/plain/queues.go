@@ -2,6 +2,8 @@ package plain
 
 import (
 	"cmp"
+	"encoding/json"
+	"errors"
 	"math"
 
 	"ayder/broker"
@@ -94,16 +96,27 @@ func DescribeQueue(r *Request) (any, error) {
 }
 
 type queueRequest struct {
-	LeaseMs      *uint64          `json:"lease_ms"`
-	BackoffMs    *uint64          `json:"backoff_ms"`
-	BackoffMaxMs *uint64          `json:"backoff_max_ms"`
-	MaxAttempts  *uint32          `json:"max_attempts"`
-	MaxInFlight  *uint32          `json:"max_in_flight"`
-	Ordered      *bool            `json:"ordered"`
-	DeadTopic    *string          `json:"dead_letter_topic"`
-	Paused       *bool            `json:"paused"`
-	Dispatch     *engine.Dispatch `json:"dispatch"`
-	Start        *string          `json:"start"`
+	LeaseMs      *uint64       `json:"lease_ms"`
+	BackoffMs    *uint64       `json:"backoff_ms"`
+	BackoffMaxMs *uint64       `json:"backoff_max_ms"`
+	MaxAttempts  *uint32       `json:"max_attempts"`
+	MaxInFlight  *uint32       `json:"max_in_flight"`
+	Ordered      *bool         `json:"ordered"`
+	DeadTopic    *string       `json:"dead_letter_topic"`
+	Paused       *bool         `json:"paused"`
+	Dispatch     *dispatchName `json:"dispatch"`
+	Start        *string       `json:"start"`
+}
+
+// dispatchName is an engine.Dispatch in a request, where strictjson would take it for a number.
+type dispatchName engine.Dispatch
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (d *dispatchName) UnmarshalJSON(text []byte) error {
+	if json.Unmarshal(text, (*engine.Dispatch)(d)) != nil {
+		return errors.New("must be batched, priority or fair")
+	}
+	return nil
 }
 
 func (q *queueRequest) edit(s *engine.QueueSettings) {
@@ -116,7 +129,7 @@ func (q *queueRequest) edit(s *engine.QueueSettings) {
 	setIfGiven(&s.Ordered, q.Ordered)
 	setIfGiven(&s.DeadTopic, q.DeadTopic)
 	setIfGiven(&s.Paused, q.Paused)
-	setIfGiven(&s.Dispatch, q.Dispatch)
+	setIfGiven(&s.Dispatch, (*engine.Dispatch)(q.Dispatch))
 }
 
 func setIfGiven[T any](field, given *T) {
