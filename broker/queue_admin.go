@@ -118,6 +118,7 @@ type QueueStatus struct {
 	Settings     engine.QueueSettings
 	Totals       engine.QueueTotals
 	engine.QueueCounts
+	Limit         string  // see engine.Queue.Limit
 	OldestMs      *uint64 // how long the oldest waiting message has waited; nil if that could not be read
 	DeadLetterErr error   // why dead letters cannot be written; only the leader knows
 
@@ -137,9 +138,15 @@ func (s *QueueStatus) capture(l *Loop) {
 		return
 	}
 	s.state, s.backlog = s.queue.Snapshot(), backlogCacheOf(s.queue)
-	if q := l.queues.active[s.queue]; q != nil {
-		s.DeadLetterErr = q.move.err
+	s.Limit = s.queue.Limit()
+	s.DeadLetterErr = l.deadLetterErr(s.queue)
+}
+
+func (l *Loop) deadLetterErr(group *engine.Queue) error {
+	if q := l.queues.active[group]; q != nil {
+		return q.move.err
 	}
+	return nil
 }
 
 // Queue describes one queue group.

@@ -1669,11 +1669,7 @@ paths:
         or if the leader changes while a take with `ack` waits. It waits for a majority, whatever the write concern. After an error other
         than 409, its `ack` may have worked. A response that is lost, or arrives after the lease, uses an attempt.
 
-        At a limit the group hands out no new messages, but still those that it knows and that are due. `limited` names the limit.
-        `max_in_flight` counts those that are leased or in `dead_pending`. `max_blocked` means that 100,000 wait for their key,
-        and `max_delayed` that 2,000,000 wait for their time or key. `memory_full` means that 1,024 are leased or waiting while
-        the server's memory is full. `job_memory` means that the group has too much of the memory for jobs, which is a fifth of
-        the heap. A `paused` group holds back due jobs too.
+        If a limit keeps the group from handing out more, `limited` names it, also after a wait.
       x-role: read
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -3653,7 +3649,7 @@ paths:
                             backup_upkeep, lagging, disk_low, memory_full, stream_memory, series_memory, connection_limit, idempotency, overloaded, elections, slow, certificate, tokens, reload, clock, runner, pipeline, repeated_commit,
                             pipeline_loss, pipeline_input, pipeline_memory, pipeline_rights, pipeline_dead_letters, tier_no_store, tier_failing, tier_paused, tier_late, tier_at_risk, tier_loss, tier_missing, tier_unknown,
                             tier_damage, tier_expiring, tier_reads_failing, tier_unreachable, tier_eviction_held,
-                            link, hand_over, group_full, group_loss, writes_refused, group_at_risk, group_unread, shared_groups, example_token, restored, edge, move, mixed_versions or unchecked. Later versions may add some.
+                            link, hand_over, group_full, group_loss, queue_limit, writes_refused, group_at_risk, group_unread, shared_groups, example_token, restored, edge, move, mixed_versions or unchecked. Later versions may add some.
                         severity: {type: string, enum: [critical, warning, notice]}
                         node_id: {type: string, description: absent for the cluster as a whole}
                         subject: {type: string, description: 'which runner, pipeline, group, certificate or cluster'}
@@ -5315,9 +5311,17 @@ components:
                   receipt: {type: string, description: 'identifies this delivery; opaque and URL-safe'}
         count: {type: integer, format: int64}
         lease_until_ms: {type: integer, format: int64, description: "when the leases end, by the server's clock"}
-        limited: {enum: [paused, max_in_flight, max_blocked, max_delayed, memory_full, job_memory], description: the limit that is holding back more messages}
+        limited: {$ref: '#/components/schemas/QueueLimit'}
         created: {type: boolean, x-const: true, description: this take has created the group}
         warning: {type: string, description: the topic does not exist yet}
+    QueueLimit:
+      type: string
+      enum: [paused, max_in_flight, max_delayed, memory_full, job_memory]
+      description: |
+        The limit that the group has reached, if any. It then hands out no new messages. At `paused` and `max_in_flight` it holds back
+        retries that are due too. `max_in_flight` counts the jobs that are leased or in `dead_pending`. `max_delayed` means that the group keeps
+        2,000,000 jobs that wait for a retry, their time or their key. `memory_full` means that it keeps 1,024 or more while the server's
+        memory is full. `job_memory` means that it has too much of the memory for jobs, which is a fifth of the heap.
     QueueSettings:
       type: object
       properties:
@@ -5359,6 +5363,7 @@ components:
             expired: {type: integer, format: int64, description: removed by retention before they were done}
             cancelled: {type: integer, format: int64, description: cancelled or purged}
         settings: {$ref: '#/components/schemas/QueueSettings'}
+        limited: {$ref: '#/components/schemas/QueueLimit'}
     Message:
       type: object
       required: [offset, partition, ts_ms]

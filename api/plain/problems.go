@@ -190,6 +190,7 @@ func (r *Request) localReport(routes func(context.Context) []health.Problem) (re
 		r.addUnstoredPatterns(own, loops.UnstoredPatterns)
 		if lists, done := awaitLosses(); lists || !done { // the check before has to do if this one takes long
 			r.addLosses(own)
+			r.addHeldQueues(own)
 			r.addPipelineWarnings(own)
 		}
 	})

@@ -17,13 +17,14 @@ const (
 	lossCheckRest = 20
 )
 
-// lossCheck finds the groups and pipelines that have lost messages or are about to, for all requests.
+// lossCheck finds the groups and pipelines that have lost messages, are about to, or hold jobs back, for all requests.
 type lossCheck struct {
 	running sync.Mutex
 	restsTo time.Time                          // under running
 	found   atomic.Pointer[[]broker.GroupLoss] // by the last check
 
 	pipelines atomic.Pointer[[]broker.PipelineWarning] // likewise
+	queues    atomic.Pointer[[]*broker.QueueStatus]    // likewise
 }
 
 // run checks again, unless a check is under way or rests. It reports whether this node lists the groups' problems.
@@ -45,6 +46,9 @@ func (c *lossCheck) run(b *broker.Broker) bool {
 	}
 	if found, err := b.PipelineWarnings(); err == nil {
 		c.pipelines.Store(&found)
+	}
+	if found, err := b.HeldQueues(); err == nil {
+		c.queues.Store(&found)
 	}
 	if took := time.Since(began); took > lossCheckLong {
 		c.restsTo = time.Now().Add(lossCheckRest * min(took, reportTimeout))

@@ -50,13 +50,14 @@ type queueDescription struct {
 	DeadLetterError string        `json:"dead_letter_error,omitempty"`
 	Totals          queueTotals   `json:"totals"`
 	Settings        queueSettings `json:"settings"`
+	Limited         string        `json:"limited,omitempty"`
 }
 
 func describeQueue(s *broker.QueueStatus) queueDescription {
 	d := queueDescription{
 		Topic: s.Topic, Group: s.Group, Waiting: s.Waiting, InFlight: s.InFlight, Delayed: s.Delayed,
 		OldestMs: s.OldestMs, DeadLetters: s.DeadLetters, DeadPending: s.DeadPending,
-		Totals: queueTotals(s.Totals), Settings: queueSettings(s.Settings),
+		Totals: queueTotals(s.Totals), Settings: queueSettings(s.Settings), Limited: s.Limit,
 	}
 	if s.DeadLetterErr != nil && s.DeadPending > 0 {
 		d.DeadLetterError = s.DeadLetterErr.Error()
@@ -201,7 +202,7 @@ func queueMetrics(q *broker.QueueStatus) metrics.QueueGroup {
 		Topic: q.Topic, Group: q.Group, Waiting: q.Waiting, InFlight: q.InFlight, Delayed: q.Delayed,
 		OldestMs: q.OldestMs, DeadLetters: q.DeadLetters, DeadPending: q.DeadPending,
 		Delivered: t.Delivered, Retried: t.Retried, Acked: t.Acked, Dead: t.Dead, Expired: t.Expired,
-		Cancelled: t.Cancelled, Paused: q.Settings.Paused,
+		Cancelled: t.Cancelled, Paused: q.Settings.Paused, Limit: q.Limit,
 	}
 }
 

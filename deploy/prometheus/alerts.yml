@@ -281,7 +281,18 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Queue group {{ $labels.group }} of {{ $labels.topic }} has a job that has waited for more than 15 minutes"
-          description: Its workers are gone or too slow, or it has reached a limit. A take says which.
+          description: Its workers are gone or too slow, or it has reached a limit. ayder queue describe says which.
+
+      # A pause and max_in_flight are the user's choice. AyderQueueDeadLetters covers letters that fill the latter.
+      - alert: AyderQueueLimited
+        expr: |
+          max by (topic, group, limit) (ayder_queue_group_limited{limit!~"paused|max_in_flight"})
+          and on (topic, group) ayder_queue_group_waiting > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Queue group {{ $labels.group }} of {{ $labels.topic }} holds jobs back at its limit {{ $labels.limit }}"
+          description: It has too many unfinished jobs, such as retries. The command ayder doctor says what to do.
 
       - alert: AyderQueueAgeUnknown
         expr: max by (topic, group) (ayder_queue_group_waiting) > 0 unless max by (topic, group) (ayder_queue_group_oldest_seconds)

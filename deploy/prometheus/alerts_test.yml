@@ -382,7 +382,7 @@ tests:
           - exp_labels: {severity: warning, topic: t, group: g}
             exp_annotations:
               summary: Queue group g of t has a job that has waited for more than 15 minutes
-              description: Its workers are gone or too slow, or it has reached a limit. A take says which.
+              description: Its workers are gone or too slow, or it has reached a limit. ayder queue describe says which.
       - {eval_time: 0m, alertname: AyderQueueRetries}
       - eval_time: 15m
         alertname: AyderQueueRetries
@@ -407,6 +407,29 @@ tests:
             exp_annotations:
               summary: Queue group g of t has lost jobs to retention
               description: The topic's retention is shorter than this group's backlog or retries.
+
+  - name: queue groups at a limit, of which one holds jobs back against its user's will
+    interval: 1m
+    input_series:
+      - {series: 'ayder_queue_group_limited{topic="t",group="g",limit="job_memory",instance="a"}', values: '1x5 stale'}
+      - {series: 'ayder_queue_group_limited{topic="t",group="g",limit="job_memory",instance="b"}', values: '1x5 stale'}
+      - {series: 'ayder_queue_group_waiting{topic="t",group="g",instance="a"}', values: '5x10'}
+      - {series: 'ayder_queue_group_limited{topic="t",group="empty",limit="job_memory"}', values: '1x10'}
+      - {series: 'ayder_queue_group_waiting{topic="t",group="empty"}', values: '0x10'}
+      - {series: 'ayder_queue_group_limited{topic="t",group="busy",limit="max_in_flight"}', values: '1x10'}
+      - {series: 'ayder_queue_group_waiting{topic="t",group="busy"}', values: '5x10'}
+      - {series: 'ayder_queue_group_limited{topic="t",group="paused",limit="paused"}', values: '1x10'}
+      - {series: 'ayder_queue_group_waiting{topic="t",group="paused"}', values: '5x10'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: AyderQueueLimited}
+      - eval_time: 4m
+        alertname: AyderQueueLimited
+        exp_alerts:
+          - exp_labels: {severity: warning, topic: t, group: g, limit: job_memory}
+            exp_annotations:
+              summary: Queue group g of t holds jobs back at its limit job_memory
+              description: It has too many unfinished jobs, such as retries. The command ayder doctor says what to do.
+      - {eval_time: 8m, alertname: AyderQueueLimited}
 
   - name: jobs whose age one node knows, and jobs whose age none does
     interval: 1m

@@ -48,6 +48,7 @@ const (
 	HandOver       Kind = "hand_over"
 	GroupLoss      Kind = "group_loss"
 	GroupFull      Kind = "group_full"
+	QueueLimit     Kind = "queue_limit"
 	GroupAtRisk    Kind = "group_at_risk"
 	GroupUnread    Kind = "group_unread"
 	WritesRefused  Kind = "writes_refused"
@@ -151,6 +152,7 @@ var Kinds = []KindInfo{
 	{HandOver, Notice, ScopeOther, false}, // a member may take as long as it likes for a record
 	{GroupFull, Warning, ScopeOther, false},
 	{GroupLoss, Warning, ScopeOther, false},
+	{QueueLimit, Warning, ScopeOther, false},
 	// The user has expected these messages, and they are kept.
 	{PipelineDeadLetters, Notice, ScopeOther, false},
 	{SeriesMemory, Notice, ScopeOther, false}, // plain polls bring the same messages

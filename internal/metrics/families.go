@@ -340,6 +340,14 @@ var families = []family{
 		func(q *QueueGroup) float64 { return float64(q.Cancelled) }),
 	perQueueGroup("paused", "1 while the group is paused.",
 		func(q *QueueGroup) float64 { return flag(q.Paused) }),
+	labelled("queue_group_limited", "1 while the group is at this limit, and hands out no new jobs; else absent.",
+		func(s *Sample, out *series) {
+			for _, q := range s.QueueGroups {
+				if q.Limit != "" {
+					out.add(prometheus.GaugeValue, 1, q.Topic, q.Group, q.Limit)
+				}
+			}
+		}, "topic", "group", "limit"),
 	gauge("queue_groups_omitted", "Queue groups omitted from the metrics because there are too many.",
 		func(s *Sample) float64 { return float64(s.QueueGroupsOmitted) }),
 	ofQueueGroups("waiting", "Messages waiting for a worker, in all queue groups.",

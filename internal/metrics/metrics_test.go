@@ -40,7 +40,7 @@ func fullSample() *Sample {
 		GroupLags:   []GroupLag{{"g", "orders", 1, 7}}, GroupLagsTotal: 4, GroupMembers: map[string]int{"g": 2},
 		GroupLosses: []GroupLoss{{Group: "g", Topic: "orders", Lost: 5, AtRisk: 2, LostAtMs: 1500}},
 		Queries:     Queries{Running: 1, Waiting: 2, Ended: 3, Refused: 4, Scanned: 5, WorkedNs: 6_500_000_000},
-		QueueGroups: []QueueGroup{{Topic: "jobs", Group: "mail", Waiting: 3, OldestMs: new(uint64)}},
+		QueueGroups: []QueueGroup{{Topic: "jobs", Group: "mail", Waiting: 3, OldestMs: new(uint64), Limit: "paused"}},
 		QueueTotals: &QueueTotals{Waiting: 3},
 		Pipelines:   []Pipeline{{Name: "p", State: "running", Lag: 8, Rows: 9}, {Name: "q", State: "failed"}},
 		Routing:     &Routing{Clusters: []Routed{{Cluster: "a", Requests: 2}}},

@@ -230,6 +230,7 @@ type QueueGroup struct {
 	OldestMs                                             *uint64 // nil: unknown
 	Delivered, Retried, Acked, Dead, Expired, Cancelled  uint64
 	Paused                                               bool
+	Limit                                                string // that it has reached, if any
 }
 
 // QueueTotals sums up queue groups. A sum falls when a group is deleted, so none is a counter.

@@ -38,6 +38,8 @@ var retired = map[string]string{
 
 	"defaults: serve --compress-after=auto":   "old logs have the same default as new ones",
 	"defaults: serve --compress-batches=auto": "old logs have the same default as new ones",
+
+	"response fields: POST /broker/queues/{}/{}/take .limited=max_blocked": "a key's backlog no longer stops a group",
 }
 
 // names are sorted lists by kind, such as "flags": ["serve --loops", …].

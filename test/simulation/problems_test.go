@@ -34,6 +34,7 @@ var causes = map[health.Kind][]string{
 	health.DiskLow:    {"full-disk"},
 	health.LogStopped: {"eio", "full-disk"},
 	health.MemoryFull: {"full-memory"},
+	health.QueueLimit: {"full-memory"},
 	health.Move:       {"move"},
 
 	health.TierNoStore: {"no-bucket"},
