@@ -18,6 +18,9 @@ import (
 // ErrReject, in the error of a job, makes the job a dead letter without further attempts.
 var ErrReject = errors.New("the job cannot succeed")
 
+// ErrQueueLimited is in a worker's warning that its group is paused or at a limit, and so only looks empty.
+var ErrQueueLimited = errors.New("jobs may be held back")
+
 // Queue describes a worker of a queue group.
 type Queue struct {
 	Topic, Group string
@@ -46,7 +49,8 @@ func (j Job) String() string { return fmt.Sprintf("%v attempt=%d", j.Record, j.A
 
 // WorkOptions are for [Client.WorkWith]. Most programs need none.
 type WorkOptions struct {
-	// Idle ends the work once there has been no job for this long. The default is never.
+	// Idle ends the work once there has been no job for this long. The default is never. If the group is then paused or
+	// at a limit, [Options.OnWarning] hears [ErrQueueLimited].
 	Idle time.Duration
 	// PollWait is how long one request may wait for jobs. The default is 3 seconds.
 	PollWait time.Duration
@@ -66,7 +70,7 @@ type WorkOptions struct {
 
 // Work calls run for each job, which may happen more than once. It renews the lease while a job runs. If run returns
 // nil the job is done; after an error the group's settings decide when it is tried again. [Options.OnWarning] hears of
-// each job that fails or may run twice. All requests of the worker share one [Budget].
+// each job that fails or may run twice, and of [ErrQueueLimited]. All requests of the worker share one [Budget].
 //
 // A job's context ends with ctx, or with the cause [ErrStaleReceipt] if the job is cancelled or goes to another worker.
 // Once ctx has ended, a job that fails goes back without using an attempt, and Work returns nil after the last one.
@@ -85,7 +89,7 @@ func (c *Client) WorkWith(ctx context.Context, q Queue, o WorkOptions, run func(
 	w := &worker{
 		Queue: q, WorkOptions: o, client: c, path: path, run: run,
 		pageSize: newPageSize(q.Lease, takeBytesMax),
-		lastTake: make(chan struct{}), acksAlone: ownRequests,
+		lastTake: make(chan struct{}), acksAlone: ownRequests, limitToldAt: map[string]time.Time{},
 	}
 	w.working, w.stop = context.WithCancelCause(ctx)
 	defer w.stop(nil)
@@ -112,6 +116,8 @@ type worker struct {
 	budget   Budget
 	pageSize *pageSize
 
+	limitToldAt map[string]time.Time // belongs to dispatch
+
 	working   context.Context
 	stop      context.CancelCauseFunc // ends working
 	reporting context.Context         // ends StopTimeout later; nil without one
@@ -137,7 +143,7 @@ func (w *worker) dispatch() {
 			return
 		}
 		free, began := cap(busy)-len(busy), time.Now()
-		taken, err := w.take(free, min(idleMax-idle, w.PollWait))
+		taken, limit, err := w.take(free, min(idleMax-idle, w.PollWait))
 		if err != nil {
 			w.failed("take", nil, err)
 		}
@@ -154,6 +160,27 @@ func (w *worker) dispatch() {
 		if len(taken) > 0 || free < cap(busy) {
 			idle = 0
 		}
+		if len(taken) == 0 && limit != "" {
+			w.warnOfLimit(limit, idle >= idleMax)
+		}
+	}
+}
+
+// warnOfLimit tells only once of a limit that the user has chosen, because a group may be throttled by it all day.
+func (w *worker) warnOfLimit(limit string, ends bool) {
+	state := "has reached its limit " + limit
+	if limit == "paused" {
+		state = "is paused"
+	}
+	warning := fmt.Errorf("the queue group %s of %s %s, so %w", w.Group, w.Topic, state, ErrQueueLimited)
+	toldAt, told := w.limitToldAt[limit]
+	chosen := limit == "paused" || limit == "max_in_flight"
+	switch {
+	case ends:
+		w.client.warn("the worker ends as idle, but %w", warning)
+	case !told || (!chosen && time.Since(toldAt) >= warnEvery):
+		w.limitToldAt[limit] = time.Now()
+		w.client.warn("%w", warning)
 	}
 }
 
@@ -183,52 +210,59 @@ func (w *worker) warn(job *Job, what string, err error) {
 
 // take may be repeated: the jobs of a lost response come back when their lease ends. That uses an attempt, so it
 // does not hang up as soon as the worker stops.
-func (w *worker) take(limit int, wait time.Duration) ([]Job, error) {
+func (w *worker) take(most int, wait time.Duration) (_ []Job, limit string, _ error) {
 	ctx, cancel := outlast(w.working, takeGrace)
 	defer cancel()
-	q := w.takeRequest(limit, wait)
+	q := w.takeRequest(most, wait)
 	w.pageSize.limit(&q)
 	return w.sendTake(ctx, q)
 }
 
-func (w *worker) takeRequest(limit int, wait time.Duration) Request {
+func (w *worker) takeRequest(most int, wait time.Duration) Request {
 	q := pollRequest(w.path + "take")
 	q.Method = http.MethodPost
 	q.Idempotent = true
 	q.Wait = wait
 	q.Budget = &w.budget
 	q.Query.Set("wait_ms", millis(wait))
-	q.Query.Set("limit", strconv.Itoa(min(limit, pageMessages)))
+	q.Query.Set("limit", strconv.Itoa(min(most, pageMessages)))
 	q.Query.Set("lease_ms", millis(w.Lease))
 	return q
 }
 
-func (w *worker) sendTake(ctx context.Context, q Request) ([]Job, error) {
+// takenPage is the response to a take.
+type takenPage[M any] struct {
+	Messages []M
+	Limited  string
+}
+
+// sendTake also returns the limit that the group has reached, if any.
+func (w *worker) sendTake(ctx context.Context, q Request) (_ []Job, limit string, _ error) {
 	if w.KeepJSON {
 		return w.takeWithJSON(ctx, q)
 	}
-	var page struct{ Messages []envelope }
+	var page takenPage[envelope]
 	err := w.DoJSON(ctx, q, &page)
 	jobs := make([]Job, len(page.Messages))
 	for i := range jobs {
 		jobs[i] = w.jobOf(&page.Messages[i], nil)
 	}
-	return jobs, err
+	return jobs, page.Limited, err
 }
 
-func (w *worker) takeWithJSON(ctx context.Context, q Request) (jobs []Job, _ error) {
-	var page struct{ Messages []json.RawMessage }
+func (w *worker) takeWithJSON(ctx context.Context, q Request) (jobs []Job, limit string, _ error) {
+	var page takenPage[json.RawMessage]
 	if err := w.DoJSON(ctx, q, &page); err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	for _, text := range page.Messages {
 		var e envelope
 		if err := json.Unmarshal(text, &e); err != nil {
-			return jobs, fmt.Errorf("decode a job: %w", err)
+			return jobs, "", fmt.Errorf("decode a job: %w", err)
 		}
 		jobs = append(jobs, w.jobOf(&e, text))
 	}
-	return jobs, nil
+	return jobs, page.Limited, nil
 }
 
 func (w *worker) jobOf(e *envelope, text json.RawMessage) Job {
@@ -333,7 +367,7 @@ func (w *worker) ackAndTake(ctx context.Context, job *Job) (next *Job, _ error) 
 	q := w.takeRequest(1, ackLinger)
 	q.Query.Set("ack", job.Receipt)
 	q.Query.Set("linger_ms", millis(ackLinger))
-	taken, err := w.sendTake(ctx, q)
+	taken, _, err := w.sendTake(ctx, q) // if a limit lasts, dispatch meets it
 	w.ackTakes.RUnlock()
 	if err != nil || len(taken) == 0 {
 		return nil, explainOldServer(err)

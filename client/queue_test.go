@@ -128,3 +128,56 @@ func TestAWorkerAcknowledgesWithItsNextTake(t *testing.T) {
 		}
 	})
 }
+
+func TestAWorkerWarnsOfALimitWithoutFlooding(t *testing.T) {
+	const (
+		full = "the queue group g of t has reached its limit job_memory, so jobs may be held back"
+		busy = "the queue group g of t has reached its limit max_in_flight, so jobs may be held back"
+		held = "the queue group g of t is paused, so jobs may be held back"
+		ends = "the worker ends as idle, but "
+	)
+	for limit, want := range map[string][]string{
+		"":              nil,
+		"job_memory":    {full, full, full, ends + full},
+		"max_in_flight": {busy, ends + busy},
+		"paused":        {held, ends + held},
+	} {
+		for _, keepJSON := range []bool{false, true} {
+			var got []string
+			note := func(err error) {
+				if errors.Is(err, ErrQueueLimited) {
+					got = append(got, err.Error())
+				}
+			}
+			waitInVain := func(*http.Request) (*http.Response, error) {
+				time.Sleep(time.Second)
+				return respond(200, `{"messages":[],"limited":"`+limit+`"}`)
+			}
+			simulate(t, "a", Options{OnWarning: note}, waitInVain, func(t *testing.T, c *Client) {
+				o := WorkOptions{Idle: 5 * warnEvery / 2, KeepJSON: keepJSON}
+				err := c.WorkWith(t.Context(), Queue{Topic: "t", Group: "g"}, o, nil)
+				if err != nil || !slices.Equal(got, want) {
+					t.Errorf("at %q: %v, with the warnings %q", limit, err, got)
+				}
+			})
+		}
+	}
+}
+
+func TestALimitIsNoNewsToAWorkerThatGetsJobs(t *testing.T) {
+	answers := []string{`{"messages":[` + delivery + `],"limited":"job_memory"}`, `{"limited":"job_memory"}`}
+	answer := func(*http.Request) (*http.Response, error) {
+		if len(answers) == 0 {
+			return respond(403, `{"error":"forbidden"}`)
+		}
+		next := answers[0]
+		answers = answers[1:]
+		return respond(200, next)
+	}
+	simulate(t, "a", Options{OnWarning: func(err error) { t.Error(err) }}, answer, func(t *testing.T, c *Client) {
+		err := c.Work(t.Context(), Queue{}, func(context.Context, Job) error { return nil })
+		if !errors.Is(err, ErrForbidden) {
+			t.Error(err)
+		}
+	})
+}

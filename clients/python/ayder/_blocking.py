@@ -322,7 +322,7 @@ class Client:
 
         At Ctrl-C or close, it takes no more jobs and lets the running ones finish. After close their calls of this
         client fail, and a job that fails goes back without using an attempt. If a job is cancelled or goes to another
-        worker, a warning is logged and its handler runs on.
+        worker, a warning is logged and its handler runs on. It also warns if the group is paused or at a limit.
         """
         if iscoroutinefunction(handler):
             raise WrongHandlerError("an async handler needs AsyncClient")

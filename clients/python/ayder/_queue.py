@@ -7,17 +7,19 @@ from contextlib import suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from functools import partial
+from threading import Lock
 from time import monotonic
 from typing import Any
 
 from ._errors import AyderError, ClosedError, Reject, ServerError, log, old_server
 from ._io import BackgroundTask, CancelledHandlerError, Signal, Task, WrongHandlerError
-from ._transport import CLEANUP_SECONDS, POLL_SECONDS, Budget, Call, Transport, path_of
+from ._transport import CLEANUP_SECONDS, POLL_SECONDS, WARN_SECONDS, Budget, Call, Transport, path_of
 from ._values import Job, record_fields, to_ms
 
 REASON_LENGTH_MAX = 256
 TAKE_GRACE_SECONDS = 0.25  # A worker that is stopping waits this long for jobs that are on their way.
 ACK_LINGER_SECONDS = 0.1  # An acknowledgement waits this long for another write of the server, or for the next job.
+CHOSEN_LIMITS = ("paused", "max_in_flight")  # A group may be throttled by one all day, so it is told only once.
 
 _handler_of: ContextVar[Transport | None] = ContextVar("the client whose job runs here", default=None)
 
@@ -56,6 +58,8 @@ class Worker:
         self._running: set[Lease] = set()
         self._supervisor: Task | None = None
         self._errors: list[Exception] = []
+        self._silent_until: dict[str, float] = {}  # These are the limits that it has warned of.
+        self._warning = Lock()
 
     async def run(self, concurrency: int) -> None:
         if concurrency < 1:
@@ -159,11 +163,22 @@ class Worker:
         call = Call("POST", self._path + "/take", query, wait=wait, stop=stop, budget=self._budget, fetches=not ack)
         self._takes.add(id(call))
         try:
-            return (await self._transport.do(call))["messages"]
+            taken = await self._transport.do(call)
         finally:
             self._takes.discard(id(call))
             if self._stopping.is_set and not self._takes:
                 self._takes_over.set()
+        if "limited" in taken and not (taken["messages"] or ack):  # If a limit lasts, the next plain take meets it.
+            self._warn_of_limit(taken["limited"])
+        return taken["messages"]
+
+    def _warn_of_limit(self, limit: str) -> None:
+        with self._warning:  # The takes of all slots end at about the same time.
+            if monotonic() < self._silent_until.get(limit, -math.inf):
+                return
+            self._silent_until[limit] = math.inf if limit in CHOSEN_LIMITS else monotonic() + WARN_SECONDS
+        state = "is paused" if limit == "paused" else f"has reached its limit {limit}"
+        log(logging.WARNING, "the queue group %s of %s %s, so jobs may be held back", self._group, self._topic, state)
 
     async def _handle(self, lease: Lease) -> None:
         """Only what the handler has raised counts against the job."""

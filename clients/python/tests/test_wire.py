@@ -199,6 +199,22 @@ class WireTest(unittest.TestCase):
         self.assertRaisesRegex(ayder.ServerError, "403", client.work, "t", "g", lambda _: None)
         self.assertEqual([i for i, head in enumerate(self.heads) if "&ack=r&linger_ms=100" in head], [1, 2])
 
+    def test_a_worker_warns_of_a_limit_without_flooding(self) -> None:
+        def warnings_at(limit: str) -> list[str]:
+            job, none = (response(200, {"messages": jobs, "limited": limit}) for jobs in ([JOB], []))
+            answers = [job, none, none, none, none, response(403, {})]  # The second is for the acknowledgement.
+            client = self.connect(lambda _: answers.pop(0))
+            with self.assertLogs("ayder", "WARNING") as logs:
+                self.assertRaisesRegex(ayder.ServerError, "403", client.work, "t", "g", lambda _: None)
+            return [record.getMessage() for record in logs.records]
+
+        full = "the queue group g of t has reached its limit job_memory, so jobs may be held back"
+        self.assertEqual(warnings_at("job_memory"), [full])
+        with patch("ayder._queue.WARN_SECONDS", 0):
+            self.assertEqual(warnings_at("job_memory"), [full] * 3)
+            self.assertEqual(warnings_at("max_in_flight"), [full.replace("job_memory", "max_in_flight")])
+            self.assertEqual(warnings_at("paused"), ["the queue group g of t is paused, so jobs may be held back"])
+
     def test_a_verdict_that_is_not_heard_is_logged(self) -> None:
         client = self.connect(lambda head: None if is_ack(head) else response(200, {"messages": [JOB]}))
         with self.assertLogs("ayder", "WARNING") as logs:

@@ -230,7 +230,7 @@ export class Client {
   /**
    * Runs a queue group's jobs, renewing their leases. A job whose handler throws is retried. Once the signal is aborted
    * it waits for the running jobs, and gives back those that fail without using an attempt. A job's signal is
-   * also aborted if the job is cancelled or goes to another worker.
+   * also aborted if the job is cancelled or goes to another worker. It warns if the group is paused or at a limit.
    */
   work(topic: string, group: string, handler: Handler, options: WorkOptions = {}): Promise<void> {
     return new Worker(this.#transport, topic, group, handler, options).run();

@@ -1,6 +1,6 @@
 import { onAbort, outlast, sleep } from "./abort.js";
 import { explainOldServer, hasCode, OldServerError, Reject } from "./errors.js";
-import { type Budget, cleanupMs, pathOf, pollMs, type Query, type Transport } from "./transport.js";
+import { type Budget, cleanupMs, pathOf, pollMs, type Query, type Transport, warnEveryMs } from "./transport.js";
 import { type Abortable, type Job, toRecord, type WireRecord, wrongType } from "./values.js";
 
 const reasonLengthMax = 256;
@@ -8,6 +8,8 @@ const reasonLengthMax = 256;
 const takeGraceMs = 250;
 /** An acknowledgement waits this long for another write of the server, or for the next job. */
 const ackLingerMs = 100;
+/** A group may be throttled by one of these all day, so it is told only once. */
+const chosenLimits = ["paused", "max_in_flight"];
 
 /** Runs a job. The signal is aborted when the worker stops, or the job is no longer this worker's. */
 export type Handler = (job: Job, signal: AbortSignal) => unknown;
@@ -23,6 +25,7 @@ export interface WorkOptions extends Abortable {
 
 interface Taken {
   messages: (WireRecord & { attempt: number; receipt: string; id: string })[];
+  limited?: string;
 }
 
 /** The id is not enumerable, because programs compare and print jobs. One that a program sets itself is. */
@@ -56,6 +59,8 @@ export class Worker {
   readonly #takes = new Set<Promise<Taken>>();
   readonly #budget: Budget = {};
   readonly #leaseMs: number;
+  /** The limits that it has warned of. */
+  readonly #silentUntil = new Map<string, number>();
 
   constructor(
     readonly transport: Transport,
@@ -85,7 +90,8 @@ export class Worker {
     const query = { wait_ms: pollMs, lease_ms: this.#leaseMs };
     while (!this.#stop.signal.aborted) {
       const take = outlast(this.#stop.signal, takeGraceMs, (limit) => this.#post<Taken>("take", query, limit, pollMs));
-      const taken = await this.#messagesOf(take);
+      const { messages: taken, limited } = await this.#track(take);
+      if (limited && taken.length === 0) this.#warnOfLimit(limited);
       for (let wire = taken.shift(); wire; wire = taken.shift()) {
         const { attempt, receipt } = wire;
         const job = Object.assign(toRecord(this.topic, wire), { attempt, group: this.group, receipt });
@@ -97,9 +103,16 @@ export class Worker {
     }
   }
 
-  async #messagesOf(take: Promise<Taken>): Promise<Taken["messages"]> {
+  #track(take: Promise<Taken>): Promise<Taken> {
     this.#takes.add(take);
-    return (await take.finally(() => this.#takes.delete(take))).messages;
+    return take.finally(() => this.#takes.delete(take));
+  }
+
+  #warnOfLimit(limit: string): void {
+    if (performance.now() < (this.#silentUntil.get(limit) ?? -Infinity)) return;
+    this.#silentUntil.set(limit, chosenLimits.includes(limit) ? Infinity : performance.now() + warnEveryMs);
+    const state = limit === "paused" ? "is paused" : `has reached its limit ${limit}`;
+    this.transport.warn(`the queue group ${this.group} of ${this.topic} ${state}, so jobs may be held back`);
   }
 
   /** Returns the jobs that its acknowledgement has brought. */
@@ -166,7 +179,7 @@ export class Worker {
   async #tell(lease: Lease, verdict: string, query: Query, signal: AbortSignal): Promise<Taken["messages"]> {
     if (verdict === "ack" && !this.#stop.signal.aborted) {
       const take = { ack: lease.job.receipt, wait_ms: ackLingerMs, linger_ms: ackLingerMs, lease_ms: this.#leaseMs };
-      return this.#messagesOf(this.#post<Taken>("take", take, signal, ackLingerMs));
+      return (await this.#track(this.#post<Taken>("take", take, signal, ackLingerMs))).messages;
     }
     await this.#post(verdict, query, signal);
     return [];

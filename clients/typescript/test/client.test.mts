@@ -1062,6 +1062,25 @@ test("a worker acknowledges with its next take", async () => {
   assert.deepEqual(calls, ["take", "both", "both"]);
 });
 
+test("a worker warns of a limit without flooding", async (t) => {
+  const pass = clockOf(t);
+  for (const [limited, state, takeMs, times] of [
+    ["job_memory", "has reached its limit job_memory", 0, 1],
+    ["job_memory", "has reached its limit job_memory", 60_000, 3],
+    ["max_in_flight", "has reached its limit max_in_flight", 60_000, 1],
+    ["paused", "is paused", 60_000, 1],
+  ] as const) {
+    const pages = [[{ offset: 0, id: "j", receipt: "r" }], [], [], [], []]; // The second is for the acknowledgement.
+    const { own, warnings } = watched(async () => {
+      pass(takeMs);
+      const messages = pages.shift();
+      return messages ? Response.json({ messages, limited }) : refuse(403, "forbidden");
+    });
+    await assert.rejects(own.work("t", "g", () => {}));
+    assert.deepEqual(warnings, Array(times).fill(`the queue group g of t ${state}, so jobs may be held back`));
+  }
+});
+
 test("a worker releases the jobs of an old server", async () => {
   const calls: string[] = [];
   const { own } = watched(async ({ pathname }) => {

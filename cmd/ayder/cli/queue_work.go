@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -60,7 +61,7 @@ func queueWork(f *pflag.FlagSet) func(*session, []string) error {
 		"how long jobs stay leased if this worker dies, instead of the group's lease")
 	f.DurationVar(&w.grace, "grace", graceDefault, "how long running jobs may take after SIGINT or SIGTERM")
 	f.DurationVar(&w.idle, "idle", 0,
-		"exit once there has been no job for this long, even if delayed jobs are still to come")
+		"exit once there has been no job for this long, even if jobs are delayed, or held back by a limit")
 	return func(s *session, args []string) error {
 		switch {
 		case f.ArgsLenAtDash() != 2:
@@ -100,7 +101,7 @@ func outlast(ctx context.Context, d time.Duration) context.Context {
 }
 
 func (w *worker) work() error {
-	library, err := w.client.library()
+	library, err := w.library()
 	if err == nil && w.queue.Lease == 0 {
 		err = w.askLease()
 	}
@@ -111,6 +112,19 @@ func (w *worker) work() error {
 		Idle: w.idle, PollWait: takeWait, StopTimeout: min(w.grace, forEver) + killAfter + verdictLinger,
 		KeepJSON: w.envelope, DoJSON: w.request, OnError: w.callFailed,
 	}, w.runJob)
+}
+
+// library warns of a limit even with --quiet, because the group would otherwise pass for empty.
+func (w *worker) library() (*ayder.Client, error) {
+	notice := w.client.options.OnWarning
+	w.client.options.OnWarning = func(err error) {
+		if errors.Is(err, ayder.ErrQueueLimited) {
+			w.warn("%v", err)
+		} else {
+			notice(err)
+		}
+	}
+	return w.client.library()
 }
 
 // askLease adopts the group's lease. A take says only when its lease ends, by a clock that may differ from ours.
