@@ -51,9 +51,15 @@ type movedWriter struct {
 }
 
 type movedQueue struct {
-	Group    string        `json:"group"`
-	Jobs     uint64        `json:"unfinished"`
-	Settings queueSettings `json:"settings"`
+	Group    string             `json:"group"`
+	Jobs     uint64             `json:"unfinished"`
+	Settings movedQueueSettings `json:"settings"`
+}
+
+// movedQueueSettings leave out the default dispatch, because the last release would refuse the field.
+type movedQueueSettings struct {
+	queueSettings
+	Dispatch engine.Dispatch `json:"dispatch,omitzero"`
 }
 
 // DescribeMove shows all that a move of the topic needs, and how far one has come. With a partition it shows the
@@ -98,7 +104,8 @@ func DescribeMove(r *Request) (any, error) {
 	owned := r.Engine.OwnedDeadTopics(t)
 	for _, q := range queues {
 		if q.Topic == t.Name() {
-			moved := movedQueue{q.Group, q.Waiting + q.InFlight + q.Delayed, queueSettings(q.Settings)}
+			settings := movedQueueSettings{queueSettings(q.Settings), q.Settings.Dispatch}
+			moved := movedQueue{q.Group, q.Waiting + q.InFlight + q.Delayed, settings}
 			if owned[q.Group] != "" { // the new topic derives its own
 				moved.Settings.DeadTopic = ""
 			}
@@ -417,6 +424,9 @@ func (q *moveStep) queue(r *Request, topic string) error {
 	}
 	if err := q.checkArriving(r, topic); err != nil {
 		return err
+	}
+	if q.OfQueue.Dispatch == nil { // an earlier step may have set another: see movedQueueSettings
+		q.OfQueue.Dispatch = new(dispatchName(engine.DispatchBatched))
 	}
 	if _, _, err := r.Call.ConfigureQueue(topic, q.Queue, true, q.OfQueue.edit); err != nil {
 		return err

@@ -80,3 +80,17 @@ func TestAMoveTakesQueueGroupsAsTheyAreAtItsEnd(t *testing.T) {
 		}
 	}
 }
+
+func TestAMoveCarriesTheDispatchOfQueueGroups(t *testing.T) {
+	t.Parallel()
+	s, _ := startMoveSite(t)
+	s.send("t", 0, "a")
+	s.must("PUT", "/queues/t/kept", `{"start":"latest","dispatch":"priority"}`)
+	s.must("PUT", "/queues/t/reset", `{"start":"latest","dispatch":"fair"}`)
+	s.moveMeanwhile(`"step":"queue"`, func() { s.must("PUT", "/queues/t/reset", `{"dispatch":"batched"}`) }, 0, "")
+	for group, want := range map[string]string{"kept": "priority", "reset": "batched"} {
+		if got := s.must("GET", "/queues/u/"+group, "")["settings"].(map[string]any)["dispatch"]; got != want {
+			t.Errorf("%s has the dispatch %v, want %s", group, got, want)
+		}
+	}
+}

@@ -81,7 +81,7 @@ func (m *mover) copyQueues() error {
 			settings["paused"] = true
 			m.note("queue group %s is paused, to keep its order: resume it once the old one has finished", q.Group)
 		}
-		if err := m.step(&m.to, "queue", map[string]any{"queue": q.Group, "queue_settings": settings}); err != nil {
+		if err := m.makeQueue(q.Group, settings); err != nil {
 			return fmt.Errorf("queue group %s: %w", q.Group, err)
 		}
 	}
@@ -91,6 +91,20 @@ func (m *mover) copyQueues() error {
 		}
 	}
 	return nil
+}
+
+// makeQueue goes without a dispatch that the new cluster does not know yet. That changes only the order of jobs,
+// whereas a failure would leave both topics closed.
+func (m *mover) makeQueue(group string, settings map[string]any) error {
+	err := m.step(&m.to, "queue", map[string]any{"queue": group, "queue_settings": settings})
+	dispatch, code := settings["dispatch"], refusal(err).Code
+	if dispatch == nil || (code != "unknown_field" && code != "not_upgraded") {
+		return err
+	}
+	m.note("queue group %s has lost its dispatch: upgrade the new cluster, and run ayder queue set %s %s --dispatch %v",
+		group, m.to.name, group, dispatch)
+	delete(settings, "dispatch")
+	return m.makeQueue(group, settings)
 }
 
 // sharesCluster reports whether a topic of that name would be in the new topic's cluster.
