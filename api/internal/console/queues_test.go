@@ -1,6 +1,7 @@
 package console_test
 
 import (
+	"strings"
 	"testing"
 
 	"ayder/server/servertest"
@@ -32,10 +33,13 @@ func TestQueues(t *testing.T) {
 	p.view("#/queues/jobs/mail")
 	p.press("Change settings")
 	p.fill("Lease (seconds)", "90")
+	p.fill("Dispatch", "fair")
 	p.sees("within 1.5 min")
 	p.press("Save")
 	p.sees("The settings are changed.")
 	mustSay(t, s, "/broker/queues/jobs/mail", `"lease_ms":90000`)
+	mustSay(t, s, "/broker/queues/jobs/mail", `"dispatch":"fair"`)
+	p.sees("Fairly: each partition in turn")
 	p.press("Give dead letters back")
 	p.sees("get 1 message again")
 	p.press("Give them back")
@@ -66,5 +70,22 @@ func TestQueueControl(t *testing.T) {
 	p.fill("Type mail to confirm", "mail")
 	p.press("Purge it")
 	p.sees("Cancelled 2 jobs.")
+	p.mustBeClean()
+}
+
+func TestAQueueAtALimit(t *testing.T) {
+	p, s := newTab(t), server(t)
+	post(t, s, "/broker/topics/jobs/produce-ndjson?partition=0", strings.Repeat("1\n", 1200))
+	for range 2 {
+		post(t, s, "/broker/queues/jobs/mail/take?limit=550&lease_ms=600000", "")
+	}
+	s.SetMemoryFull(true)
+	p.open(s.Addr, "dev", "#/queues")
+	p.column("Queues", 6, "limited by memory_full")
+	p.press("jobs/mail")
+	p.sees("hands out no new jobs. The memory of a server is full.")
+	s.SetMemoryFull(false)
+	p.press("Queues")
+	p.column("Queues", 6, "active")
 	p.mustBeClean()
 }

@@ -91,14 +91,16 @@ func queuePath(args []string) string {
 	return "/broker/queues/" + segment(args[0]) + "/" + segment(args[1])
 }
 
-var queueList = listing{view: view{"queues", queueColumns}, key: "topic group"}.build
+var queueList = listing{
+	view: view{"queues", queueColumns}, key: "topic group", later: "settings.dispatch limited",
+}.build
 
 func queueDescribe(*pflag.FlagSet) func(*session, []string) error {
 	return func(s *session, args []string) error {
-		return s.show(queuePath(args), view{"", queueColumns + " dead_pending"},
+		return s.show(queuePath(args), view{"", queueColumns + " dead_pending limited"},
 			view{"totals", "delivered retried acked dead expired cancelled"},
 			view{"settings", "lease_ms max_attempts backoff_ms backoff_max_ms max_in_flight ordered " +
-				"dead_letter_topic paused"})
+				"dead_letter_topic paused dispatch"})
 	}
 }
 
@@ -110,9 +112,12 @@ func queueSet(f *pflag.FlagSet) func(*session, []string) error {
 	f.String("dead-letter-topic", "", "TOPIC.QUEUE.dead for a new group")
 	f.Uint32("max-in-flight", 0, "messages that may be leased at a time; 10000 for a new group")
 	f.Bool("ordered", false, "hand out the messages of a key one after the other")
+	f.String("dispatch", "",
+		"which partition gives the next job: batched (as in a new group), priority (the lowest) or fair (each in turn)")
 	f.String("start", "", "where a new group begins: earliest or latest")
 	names := []string{
-		"lease", "max-attempts", "backoff", "backoff-max", "dead-letter-topic", "max-in-flight", "ordered", "start",
+		"lease", "max-attempts", "backoff", "backoff-max", "dead-letter-topic", "max-in-flight", "ordered", "dispatch",
+		"start",
 	}
 	return func(s *session, args []string) error {
 		body, err := json.Marshal(queueSettings(f, names...))

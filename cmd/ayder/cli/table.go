@@ -40,7 +40,16 @@ func (s *session) table(head string, rows []string) error {
 // view is one table in a response's output.
 type view struct {
 	list    string // the member that holds the rows, or the only one; empty: the answer is the only row
-	columns string // members of a row, separated by spaces; that of a moment may lack its _ms
+	columns string // members of a row, separated by spaces; see object.member. That of a moment may lack its _ms
+}
+
+// head names each column after its innermost member.
+func (v *view) head() string {
+	var names []string
+	for column := range strings.FieldsSeq(v.columns) {
+		names = append(names, column[strings.LastIndex(column, ".")+1:])
+	}
+	return strings.ToUpper(strings.Join(names, "\t"))
 }
 
 // dropUnused removes the columns that end in a question mark, unless a row has their member.
@@ -56,6 +65,16 @@ func (v *view) dropUnused(objects []object) {
 }
 
 type object map[string]json.RawMessage
+
+// member finds a name, or a path such as settings.dispatch. It returns nil if there is none.
+func (o object) member(path string) json.RawMessage {
+	name, rest, nested := strings.Cut(path, ".")
+	var inner object
+	if nested && json.Unmarshal(o[name], &inner) == nil {
+		return inner.member(rest)
+	}
+	return o[path]
+}
 
 // show prints the response to a GET: as tables for people, or unchanged for scripts.
 func (s *session) show(path string, views ...view) error {
@@ -85,7 +104,7 @@ func (s *session) showAnswer(body []byte, views ...view) error {
 			}
 			fmt.Fprintln(s.Out)
 		}
-		if err := s.table(strings.ToUpper(strings.ReplaceAll(v.columns, " ", "\t")), rows); err != nil {
+		if err := s.table(v.head(), rows); err != nil {
 			return err
 		}
 	}
@@ -110,7 +129,7 @@ func (v *view) rows(answer object) (rows []string, err error) {
 	for _, o := range objects {
 		var cells []string
 		for column := range strings.FieldsSeq(v.columns) {
-			cells = append(cells, cmp.Or(printable(cmp.Or(cell(o[column]), cell(o[column+"_ms"]))), "-"))
+			cells = append(cells, cmp.Or(printable(cmp.Or(cell(o.member(column)), cell(o[column+"_ms"]))), "-"))
 		}
 		rows = append(rows, strings.Join(cells, "\t"))
 	}

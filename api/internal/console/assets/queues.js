@@ -1,6 +1,6 @@
 // Work queues: waiting messages, messages in flight and dead letters.
 
-import { h, field, Table } from './dom.js';
+import { h, field, select, Table } from './dom.js';
 import { address, call, get } from './api.js';
 import { Notice, poll } from './poll.js';
 import { confirm, form } from './dialog.js';
@@ -9,6 +9,17 @@ import { button, crumb, Facts, head, linkButton, panel, Tile, tileRow } from './
 import { count, duration, plural } from './format.js';
 
 const oldest = (q) => (!q.waiting ? '–' : 'oldest_ms' in q ? duration(q.oldest_ms) : 'unknown');
+const state = ({ settings, limited }) => (settings.paused ? 'paused' : limited ? `limited by ${limited}` : 'active');
+
+// Why a group is at a limit that nobody has chosen. The tile of jobs in flight shows the other limits.
+const causes = {
+  job_memory: 'The memory for unfinished jobs is used up.',
+  memory_full: 'The memory of a server is full.',
+  max_delayed: 'Too many jobs wait for a retry, their time or their key.',
+};
+
+const dispatches = { batched: 'In batches', priority: 'By priority: the lowest partition first', fair: 'Fairly: each partition in turn' };
+const dispatchOf = (settings) => settings.dispatch ?? 'batched'; // the last release names none
 
 export async function show(context) {
   const [, topic, group] = context.args;
@@ -25,7 +36,7 @@ async function showList({ main, signal }) {
     { name: 'Oldest', num: true, text: oldest },
     { name: 'Retried', num: true, text: (q) => count(q.totals.retried) },
     { name: 'Dead letters', num: true, text: (q) => count(q.dead_letters) },
-    { name: 'State', text: (q) => (q.settings.paused ? 'paused' : 'active') },
+    { name: 'State', text: state },
   ], (q) => `${q.topic}/${q.group}`, 'There is no queue yet. One is created when a worker first takes messages from a topic.');
   main.append(h('h1', {}, 'Queues'), notice.node, table.node, more);
   poll(signal, notice, async () => {
@@ -37,7 +48,7 @@ async function showList({ main, signal }) {
 
 async function showQueue({ main, signal, say }, topic, group) {
   const path = address`/broker/queues/${topic}/${group}`;
-  const notice = new Notice(), stuck = h('p', { class: 'notice info', hidden: true });
+  const notice = new Notice(), stuck = h('p', { class: 'notice info', hidden: true }), held = h('p', { class: 'notice info', hidden: true });
   const tiles = { waiting: new Tile('Waiting', true), flying: new Tile('In flight', true), oldest: new Tile('Oldest'), dead: new Tile('Dead letters') };
   const totals = new Facts(), settings = new Facts();
   let queue;
@@ -51,7 +62,7 @@ async function showQueue({ main, signal, say }, topic, group) {
   const change = button('Change settings', act(configure));
   const hold = button('Pause', act(pause)), empty = button('Purge', act(purge), 'danger'), jobs = jobList(path, signal, notice, act);
   letters.hidden = back.hidden = change.disabled = hold.disabled = empty.disabled = true;
-  main.append(crumb('Queues', '#/queues'), head(`${topic}/${group}`, letters, back, hold, change, empty), notice.node, stuck, tileRow(tiles),
+  main.append(crumb('Queues', '#/queues'), head(`${topic}/${group}`, letters, back, hold, change, empty), notice.node, held, stuck, tileRow(tiles),
     jobs.node, panel('Totals', totals.node), panel('Settings', settings.node));
 
   async function refresh(acted) {
@@ -62,13 +73,16 @@ async function showQueue({ main, signal, say }, topic, group) {
     tiles.flying.spark.add(q.in_flight);
     tiles.oldest.set(oldest(q), q.waiting ? 'waiting so far' : 'nothing is waiting');
     tiles.dead.set(count(q.dead_letters), `in ${s.dead_letter_topic}`);
+    const cause = causes[q.limited];
+    held.hidden = !cause;
+    held.textContent = cause ? `The queue is ${state(q)}, and hands out no new jobs. ${cause}` : '';
     stuck.hidden = !q.dead_letter_error;
     stuck.textContent = q.dead_letter_error ? `${plural(q.dead_pending, 'dead letter')} cannot be stored: ${q.dead_letter_error}` : '';
     const { delivered, acked, retried, dead, expired, cancelled } = q.totals;
     totals.update({ Delivered: count(delivered), Acknowledged: count(acked), Retried: count(retried), 'Given up': count(dead), Expired: count(expired), Cancelled: count(cancelled) });
     settings.update({
       Lease: duration(s.lease_ms), Attempts: s.max_attempts ? count(s.max_attempts) : 'no limit', 'First backoff': duration(s.backoff_ms),
-      'Longest backoff': duration(s.backoff_max_ms), Ordered: s.ordered ? 'yes' : 'no',
+      'Longest backoff': duration(s.backoff_max_ms), Ordered: s.ordered ? 'yes' : 'no', Dispatch: dispatches[dispatchOf(s)],
     });
     letters.href = address`#/messages/${s.dead_letter_topic}`;
     letters.hidden = back.hidden = !q.dead_letters;
@@ -114,10 +128,14 @@ const numbers = [
 
 async function configure(path, { settings }) {
   const inputs = numbers.map(([name, , unit]) => h('input', { type: 'number', min: 0, step: 1 / unit, required: true, value: settings[name] / unit }));
+  const dispatch = select({}, Object.entries(dispatches));
+  dispatch.value = dispatchOf(settings);
   const done = await form({
-    title: 'Change settings', action: 'Save', content: h('div', { class: 'columns' }, numbers.map(([, label], i) => field(label, inputs[i]))),
+    title: 'Change settings', action: 'Save',
+    content: [h('div', { class: 'columns' }, numbers.map(([, label], i) => field(label, inputs[i]))), field('Dispatch', dispatch)],
     cost() {
       const plan = Object.fromEntries(numbers.map(([name, , unit], i) => [name, Math.round(inputs[i].value * unit)]));
+      if (dispatch.value !== dispatchOf(settings)) plan.dispatch = dispatch.value; // the last release would refuse any
       const end = plan.max_attempts ? `After ${plural(plan.max_attempts, 'attempt')} it becomes a dead letter.` : 'It is never given up.';
       return { says: [`A message that is not acknowledged within ${duration(plan.lease_ms)} is delivered again. ${end}`], plan };
     },
