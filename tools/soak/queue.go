@@ -102,7 +102,8 @@ func (q *queueClient) recreate() error {
 	q.jobs = map[int]*job{}
 	q.letters = 0
 	q.totals = queueTotals{}
-	settings := post(q.group(), `{"max_attempts":%d,"backoff_ms":1}`, queueAttemptsMax)
+	settings := post(q.group(), `{"max_attempts":%d,"backoff_ms":1,"dispatch":%q}`,
+		queueAttemptsMax, []string{"batched", "priority", "fair"}[q.random.IntN(3)])
 	settings.method = "PUT"
 	for _, r := range []request{
 		remove("/broker/topics/" + q.name), remove("/broker/topics/" + q.name + ".g.dead"),
