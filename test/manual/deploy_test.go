@@ -63,6 +63,7 @@ func metricsThatThereAre(t *testing.T) map[string]bool {
 	if r, err := c.Post("/broker/queues/t/g/take", nil); err != nil || r.Status != 200 {
 		t.Fatal(&r, err)
 	}
+	c.MustDo(t, "POST", "/broker/queues/t/g/pause", "")
 	c.MustDo(t, "POST", "/broker/pipelines", `{"name":"p","query":{"source":{"topic":"t"}},"into":"rows"}`)
 	c.MustDo(t, "POST", "/broker/topics", `{"name":"small","partitions":1,"max_bytes":100000}`)
 	for range 18 {
