@@ -8,6 +8,7 @@
 //	scale/         lists and starts with many topics, groups and keys; slow uploads; ten million values
 //	calls/         ten million calls of the Go library, to a server with little memory
 //	catchup/       a follower that has missed a gigabyte, in a cluster with little memory
+//	backlog/       a job behind ten million delayed ones, or behind a long key
 //	pages/         a message for one user, while ten thousand have an event stream open
 //	patterns/      a group and a stream that read ten thousand topics by a pattern
 //	pipelines/     recovery and saving of large states, quiet windows, idle pipelines, ten thousand topics

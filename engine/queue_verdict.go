@@ -48,7 +48,8 @@ func (d *Dispatcher) ApplyVerdict(r Receipt, v Verdict, nowMs uint64) bool {
 		return false
 	}
 	late := j.state == jobWaiting
-	if late && v.Kind == Extend && (d.state.full() || j.dueMs == heldMs) { // another job has taken its place, or its key
+	displaced := d.state.full() || j.dueMs == heldMs // another job has taken its place, or its key
+	if late && v.Kind == Extend && displaced {
 		return false
 	}
 	orElse := func(ms uint64) uint64 {

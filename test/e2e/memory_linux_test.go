@@ -566,9 +566,14 @@ func TestSmallMemoryLimitsDelayedJobs(t *testing.T) {
 	s := proc.Run(t, inGroup(t, proc.Options{}, 128*mib))
 	c := s.Connect(t)
 	const produce = "/broker/topics/jobs/produce-ndjson?delay_ms=3600000"
-	for range 100 {
-		c.MustDo(t, "POST", produce, strings.Repeat("1\n", 19_000))
+	for batch := range 100 {
+		var lines []byte
+		for n := range 5000 { // an ordered group keeps a job for each key
+			lines = fmt.Appendf(lines, `{"key":"%d-%d","value":"1"}`+"\n", batch, n)
+		}
+		c.MustDo(t, "POST", produce+"&envelope=1", string(lines))
 	}
+	c.MustDo(t, "PUT", "/broker/queues/jobs/workers", `{"ordered":true}`)
 	testkit.Eventually(t, "the group stops at a limit", func() bool {
 		r, err := c.Post("/broker/queues/jobs/workers/take", nil)
 		testkit.Must(t, err)
