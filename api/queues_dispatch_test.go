@@ -73,7 +73,8 @@ func TestDeferredJobsAreCountedListedAndCancelled(t *testing.T) {
 		f.enqueueMany("delay_ms=3600000", crowd)
 		f.enqueue("", "leased")
 		f.enqueueMany("delay_ms=3600000", 2)
-		if f.takeOne(""); len(f.takeNow("").Messages) > 0 {
+		f.takeOne("")
+		if len(f.takeNow("").Messages) > 0 {
 			t.Fatal("a job has come early")
 		}
 		cancel := fmt.Sprintf(`{"partition":0,"offset":%d}`, crowd-2)
@@ -91,7 +92,8 @@ func TestDeferredJobsAreCountedListedAndCancelled(t *testing.T) {
 			for _, j := range page.Jobs {
 				offsets = append(offsets, j.Offset)
 			}
-			if after = "&after=" + page.Next; page.Next == "" {
+			after = "&after=" + page.Next
+			if page.Next == "" {
 				break
 			}
 		}
@@ -114,7 +116,8 @@ func TestBlockedJobsAreCountedByTheirTime(t *testing.T) {
 	f.enqueueMany("key=k", crowd)
 	f.enqueueMany("key=k&delay_ms=3600000", 100)
 	f.enqueueMany("key=k", 7)
-	if f.takeOne(""); len(f.takeNow("").Messages) > 0 {
+	f.takeOne("")
+	if len(f.takeNow("").Messages) > 0 {
 		t.Fatal("a job has overtaken its key")
 	}
 	f.awaitQueue(fmt.Sprintf(`"waiting":%d,"in_flight":1,"delayed":100,`, crowd+6))

@@ -78,7 +78,8 @@ func (c *Call) Jobs(topic, group, state string, from engine.QueueRef, limit int)
 			}
 			return true
 		}
-		switch first := (engine.QueueRef{Stream: b.Stream, Offset: max(at.Offset, b.First)}); {
+		first := engine.QueueRef{Stream: b.Stream, Offset: max(at.Offset, b.First)}
+		switch {
 		case dead && state == engine.Dead && c.CanAccess(t.Name()):
 			err = c.scanMessages(first, b.Next, visit)
 		case !dead && state != engine.Dead && state != engine.Leased:

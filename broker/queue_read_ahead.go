@@ -158,7 +158,8 @@ func (q *Queue) readRows(ref engine.QueueRef, from engine.QueueSource, end uint6
 	if a != nil {
 		q.countMessages(-a.size())
 	}
-	if c.unused = nil; a == nil || cap(a.buffer) > 2*max(size.run, queueBufferBytes) {
+	c.unused = nil
+	if a == nil || cap(a.buffer) > 2*max(size.run, queueBufferBytes) {
 		a = new(readAheadRows)
 	}
 	a.at = ref

@@ -22,7 +22,8 @@ func (f *fixture) busyQueue(dispatch engine.Dispatch, partitions uint32, values 
 		testkit.Must(f.t, <-result)
 	}
 	_, _, err := f.call().ConfigureQueue("t", "g", false, func(s *engine.QueueSettings) {
-		s.Dispatch, s.MaxInFlight, s.LeaseMs = dispatch, 1_000_000, engine.QueueLeaseMsMax
+		s.Dispatch = dispatch
+		s.MaxInFlight, s.LeaseMs = 1_000_000, engine.QueueLeaseMsMax
 	})
 	testkit.Must(f.t, err)
 }
@@ -48,7 +49,8 @@ func (f *fixture) takeWatched(jobs, limit int, watch func(l *Loop, copied int)) 
 }
 
 func TestEveryDispatchCopiesEachMessageOnce(t *testing.T) {
-	const partitions, each, size = 32, 300, 100
+	const partitions, each = 32, 300
+	const size = 100
 	for dispatch := range engine.DispatchFair + 1 {
 		f := newFixture(t, 1)
 		f.busyQueue(dispatch, partitions, slices.Repeat([]string{strings.Repeat("x", size)}, each))
@@ -64,7 +66,8 @@ func TestEveryDispatchCopiesEachMessageOnce(t *testing.T) {
 // With the tag invariants, the loop also panics at a turn that takes too many steps.
 func TestFairReadsOfAThousandPartitionsFitASmallBudget(t *testing.T) {
 	testkit.Slow(t)
-	const partitions, each, size = engine.TopicPartitionsMax, 40, 1000
+	const partitions, each = engine.TopicPartitionsMax, 40
+	const size = 1000
 	for _, cold := range []bool{false, true} {
 		f := newFixture(t, 1, func(o *Options) { o.Memory = 128 << 20 })
 		f.busyQueue(engine.DispatchFair, partitions, slices.Repeat([]string{strings.Repeat("x", size)}, each))

@@ -111,7 +111,8 @@ func (s *QueueState) control(l *lane, c *queueChange) error {
 				kept.push(j)
 			}
 			l.jobs = kept
-			l.delayed, l.blocked, l.backlogs = deferredSet{}, deferredSet{}, 0
+			l.delayed, l.blocked = deferredSet{}, deferredSet{}
+			l.backlogs = 0
 		}
 		s.blocks, s.backlogs = 0, keyBacklogs{}
 		s.counts[jobWaiting], s.counts[jobLeased] = 0, 0

@@ -19,7 +19,8 @@ func (d *Dispatcher) AllowDeferring(allowed bool) { d.mayDefer = allowed }
 
 // Passes reports whether a message that Next has returned gets no job now. The caller then goes on with Pass.
 func (d *Dispatcher) Passes(ref QueueRef, from Source, m QueueMessage, nowMs uint64) bool {
-	switch l := d.state.findLane(ref.Stream); from {
+	l := d.state.findLane(ref.Stream)
+	switch from {
 	case SourceCursor:
 		return d.setFor(l, m, nowMs) != nil
 	case SourceDelayed:
@@ -34,7 +35,8 @@ func (d *Dispatcher) Passes(ref QueueRef, from Source, m QueueMessage, nowMs uin
 // Pass goes past the message for which Passes has held, and past others behind it that get no job either. It returns
 // the offset behind the last, and makes at most QueueLookChangesMax changes.
 func (d *Dispatcher) Pass(ref QueueRef, from Source, messages iter.Seq[QueueMessage], nowMs uint64) (next uint64) {
-	switch l := d.state.lane(ref.Stream); from {
+	l := d.state.lane(ref.Stream)
+	switch from {
 	case SourceCursor:
 		next = d.deferNew(l, messages, nowMs)
 	case SourceDelayed:
@@ -53,7 +55,7 @@ func (d *Dispatcher) shortOfMemory() bool {
 	return e.JobBytes() >= e.config.JobBytesMax/2 || d.state.counts[jobWaiting] >= queueWaitingMax/2 || e.memoryFull()
 }
 
-// crowded reports that the group has as many waiting jobs as are worth their memory. A job saves reading its neighbours.
+// crowded reports that the group has as many waiting jobs as are worth their memory. Each saves some reads.
 func (d *Dispatcher) crowded() bool { return d.state.counts[jobWaiting] >= queueWaitingKept }
 
 func (d *Dispatcher) defersDelayed(m QueueMessage, nowMs uint64) bool {
@@ -66,7 +68,7 @@ func (d *Dispatcher) setFor(l *lane, m QueueMessage, nowMs uint64) *deferredSet 
 		if d.defersDelayed(m, nowMs) {
 			return &l.delayed
 		}
-	} else if _, ok := d.state.backlog(l, jobKey(m.Record)); ok { // a key's first needs a job, for the others to wait for
+	} else if _, ok := d.state.backlog(l, jobKey(m.Record)); ok { // a key's first message always gets a job
 		return &l.blocked
 	}
 	return nil
@@ -87,7 +89,8 @@ func (d *Dispatcher) changeBacklog(stream record.Stream, key uint64, r Range) {
 func (d *Dispatcher) deferNew(l *lane, messages iter.Seq[QueueMessage], nowMs uint64) (next uint64) {
 	var set *deferredSet
 	var keys keyEnds
-	first, end, firstDueMs := l.next, l.runEnd(), uint64(heldMs)
+	first, end := l.next, l.runEnd()
+	firstDueMs := uint64(heldMs)
 	next = first
 	for m := range messages {
 		to := d.setFor(l, m, nowMs)

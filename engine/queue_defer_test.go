@@ -204,7 +204,8 @@ func TestLongKeysHoldUpNoJobAndKeepTheirOrder(t *testing.T) {
 			held = append(slices.Delete(held, i, i+1), r.lease(2)...)
 		}
 		r.mustBeEmpty()
-		if t.Logf("%d keys: %d reads", c.keys, r.reads); r.reads > c.readsEach*jobs {
+		t.Logf("%d keys: %d reads", c.keys, r.reads)
+		if r.reads > c.readsEach*jobs {
 			t.Errorf("want at most %d for each of %d jobs", c.readsEach, jobs)
 		}
 	}
@@ -233,7 +234,8 @@ func TestNothingIsDeferredBesideAnOlderNode(t *testing.T) {
 	r.key = func(offset uint64) string { return strings.Repeat("k", int(offset%2)) }
 	r.old, r.dateMs = true, below(5000, func(uint64) uint64 { return 1e6 })
 	r.add(5000)
-	if r.lease(1); r.queue().state.entries() != r.queue().state.jobCount() || r.queue().Limit() != LimitJobMemory {
+	r.lease(1)
+	if r.queue().state.entries() != r.queue().state.jobCount() || r.queue().Limit() != LimitJobMemory {
 		t.Errorf("%d blocks, and the limit %q", r.queue().state.blocks, r.queue().Limit())
 	}
 }
@@ -251,13 +253,15 @@ func TestDeferredMessagesOutlastAChangeOfOrdered(t *testing.T) {
 	}
 	done := len(r.workOff())
 	setOrdered(false)
-	if done += len(r.workOff()); done != jobs/2 {
+	done += len(r.workOff())
+	if done != jobs/2 {
 		t.Fatalf("%d jobs have come, of %d that are due", done, jobs/2)
 	}
 	r.mustLeaseAnother()
 	setOrdered(true)
 	r.later(1e6)
-	if done += len(r.workOff()); done != jobs {
+	done += len(r.workOff())
+	if done != jobs {
 		t.Fatalf("%d jobs have come", done)
 	}
 	r.mustBeEmpty()
@@ -285,7 +289,8 @@ func TestDeferredMessagesThatFillTheMemoryStillCome(t *testing.T) {
 	r := newBacklogRig(t, 16<<10, false)
 	r.dateMs = below(jobs, func(uint64) uint64 { return 1e6 })
 	r.add(jobs)
-	if r.lease(1); r.queue().Limit() != LimitJobMemory {
+	r.lease(1)
+	if r.queue().Limit() != LimitJobMemory {
 		t.Fatalf("the limit is %q", r.queue().Limit())
 	}
 	r.later(1e6)

@@ -119,6 +119,9 @@ func (l *lane) deferredAt(offset uint64) *deferredSet {
 	return nil
 }
 
+// defers reports whether the lane has a deferred message or a backlog.
+func (l *lane) defers() bool { return l.delayed.messages+l.blocked.messages > 0 || l.backlogs > 0 }
+
 func (l *lane) nextDeferred(from uint64) uint64 {
 	return min(l.delayed.next(from), l.blocked.next(from))
 }
@@ -240,7 +243,7 @@ func (s *QueueState) deferRun(set *deferredSet, c *queueChange) {
 	s.putBlock(set, b)
 }
 
-// recall gives a deferred message its job. A blocked one is the first of its key's backlog, which then begins behind it.
+// recall gives a deferred message its job. A blocked one is the first of its key's backlog, which moves past it.
 func (s *QueueState) recall(l *lane, set *deferredSet, j job) {
 	s.undefer(set, j.offset, j.offset+1)
 	l.jobs.insert(j)

@@ -32,7 +32,7 @@ func (c *Capture) appendDeferred(dst []byte) []byte {
 	for _, q := range c.sortedQueues() {
 		keys := q.backlogs.sortedKeys()
 		for l := range q.allLanes {
-			if l.delayed.messages+l.blocked.messages == 0 && l.backlogs == 0 {
+			if !l.defers() {
 				continue
 			}
 			dst = appendShortName(appendUvarints(dst, uint64(q.Topic)), q.Name)

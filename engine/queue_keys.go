@@ -33,7 +33,8 @@ type keyLink struct{ before, after QueueRef }
 // join puts a job behind the others of its key, and reports whether it is the first.
 func (k *keyLines) join(ref QueueRef, key uint64) (first bool) {
 	if k.first == nil {
-		k.first, k.links, k.behind = map[uint64]QueueRef{}, map[QueueRef]keyLink{}, map[uint64]int32{}
+		k.first, k.links = map[uint64]QueueRef{}, map[QueueRef]keyLink{}
+		k.behind = map[uint64]int32{}
 	}
 	k.grown = k.grown || len(k.first)+k.blocked > queueJobsFew
 	head, held := k.first[key]

@@ -147,7 +147,7 @@ func (l *lane) readableEnd(t *Topic) uint64 {
 func (d *Dispatcher) BusyLanes() (n int) {
 	if t := d.openTopic(); t != nil {
 		for l := range d.state.allLanes {
-			if l.next < l.readableEnd(t) || l.delayed.messages+l.blocked.messages > 0 {
+			if l.next < l.readableEnd(t) || l.defers() {
 				n++
 			}
 		}
@@ -169,7 +169,8 @@ func (d *Dispatcher) nextByLane(nowMs uint64) (ref QueueRef, from Source, ok boo
 	if t == nil {
 		return ref, from, false
 	}
-	s, open, first := &d.state, d.Limit() == "", d.firstLane()
+	s, first := &d.state, d.firstLane()
+	open := d.Limit() == ""
 	for _, span := range [...][2]int{{first, s.laneCount()}, {0, first}} {
 		for i := d.idle.skip(span[0]); i < span[1]; i = d.idle.skip(i + 1) {
 			l := s.laneAt(i)

@@ -79,7 +79,8 @@ func (d *Dispatcher) scheduleBlocksByDate() {
 
 func (d *Dispatcher) walk(state jobState, visit func(QueueRef, job)) {
 	if d.state.counts[state] > 0 {
-		d.walks = append(d.walks, jobWalk{table: func(l *lane) *jobTable { return &l.jobs }, state: state, visit: visit})
+		jobs := func(l *lane) *jobTable { return &l.jobs }
+		d.walks = append(d.walks, jobWalk{table: jobs, state: state, visit: visit})
 	}
 }
 

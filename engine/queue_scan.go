@@ -168,7 +168,8 @@ func (d *Dispatcher) beginBlockedScan(l *lane, s *laneScans) bool {
 			return true
 		}
 	}
-	s.blocked, s.waiting, s.listed = blockedScan{}, nil, nil
+	s.blocked = blockedScan{}
+	s.waiting, s.listed = nil, nil
 	return false
 }
 

@@ -196,7 +196,7 @@ const (
 	changeDeferBlocked   changeKind = 16 // likewise, and they wait for their keys
 	changeKeyBacklog     changeKind = 17 // the key's blocked messages lie from ref up to offset to; both 0: it has none
 	changeBlockDate      changeKind = 18 // no delayed message of ref's block is due before the date to
-	changeExpireDeferred changeKind = 19 // the messages that were deferred with ref, from there up to offset to, are gone
+	changeExpireDeferred changeKind = 19 // those deferred in ref's block, from there up to offset to, are gone
 )
 
 // queueChange is one step of a queue group. It holds the outcome of a decision, so applying it needs no clock, no
@@ -276,9 +276,7 @@ func (s *QueueState) apply(c *queueChange) error {
 		l.catchUp()
 	}
 	if dead || c.kind == changePurge {
-		s.dead = slices.DeleteFunc(s.dead, func(l lane) bool {
-			return l.next == l.written && l.jobs.empty() && l.blocked.messages+l.delayed.messages == 0 && l.backlogs == 0
-		})
+		s.dead = slices.DeleteFunc(s.dead, func(l lane) bool { return l.next == l.written && l.jobs.empty() && !l.defers() })
 	}
 	return nil
 }

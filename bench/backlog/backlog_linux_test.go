@@ -19,7 +19,8 @@ func TestBothKindsOfBacklogAreMeasured(t *testing.T) {
 		c := cluster.Run(t, 3, proc.Options{Args: cluster.LongTimeouts})
 		var out strings.Builder
 		o := options{nodes: 3, jobs: 40_000, keys: keys, lead: 5 * time.Second, spread: time.Second}
-		if err := run(t.Context(), &out, c.Cluster, o); err != nil || !strings.Contains(out.String(), "jobs came once") {
+		err := run(t.Context(), &out, c.Cluster, o)
+		if err != nil || !strings.Contains(out.String(), "jobs came once") {
 			t.Fatalf("%v\n%s", err, &out)
 		}
 	}

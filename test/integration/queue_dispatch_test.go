@@ -25,7 +25,9 @@ func TestNoJobWaitsBehindABacklogAfterAFailover(t *testing.T) {
 		target := fmt.Sprint("/broker/topics/big/produce-ndjson?partition=2&key=k&idempotency_key=", i)
 		c.MustDo("POST", target, strings.Repeat("1\n", 10_000))
 	}
-	groups := map[string]string{"priority": `"dispatch":"priority"`, "fair": `"dispatch":"fair"`, "key": `"ordered":true`}
+	groups := map[string]string{
+		"priority": `"dispatch":"priority"`, "fair": `"dispatch":"fair"`, "key": `"ordered":true`,
+	}
 	take := func(group string, limit int) []takenJob {
 		var got struct{ Messages []takenJob }
 		r := c.MustDo("POST", fmt.Sprint("/broker/queues/big/", group, "/take?limit=", limit), "")
@@ -88,7 +90,8 @@ func TestDeferredJobsAreReadFromTheTierStore(t *testing.T) {
 	eachStoreFault(t, func(r twinRig, fault func(), code string) {
 		const jobs = 17_000
 		r.c.MustDo(r.t, "PUT", "/broker/queues/cold/g", `{"dispatch":"priority","max_in_flight":100000}`)
-		r.c.MustDo(r.t, "POST", "/broker/topics/cold/produce-ndjson?partition=0&delay_ms=600000", strings.Repeat("1\n", jobs))
+		r.c.MustDo(r.t, "POST", "/broker/topics/cold/produce-ndjson?partition=0&delay_ms=600000",
+			strings.Repeat("1\n", jobs))
 		r.take("cold", "")
 		r.evict()
 		r.Pass(11 * time.Minute)

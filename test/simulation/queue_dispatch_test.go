@@ -95,7 +95,8 @@ func (m *choreModel) unfinished() (n int) {
 
 // produce writes a burst to one partition, mostly of one key, or with dates.
 func (m *choreModel) produce(c *client.Client) error {
-	partition, hot, dated := rand.N(chorePartitions), rand.N(4), oneIn(3)
+	partition, hot := rand.N(chorePartitions), rand.N(4)
+	dated := oneIn(3)
 	var body []byte
 	var burst []*chore
 	var delays []time.Duration
@@ -171,7 +172,8 @@ func (m *choreModel) work(c *client.Client) (jobs int, err error) {
 func (m *choreModel) giveVerdict(c *client.Client, j *chore, receipt string) (err error) {
 	if m.writing && oneIn(5) {
 		delay := pick(0, 0, 700*time.Millisecond)
-		err = call(c, "POST", fmt.Sprint(m.path(), "/nack?delay_ms=", delay.Milliseconds(), "&receipt=", receipt), "", nil)
+		target := fmt.Sprint(m.path(), "/nack?delay_ms=", delay.Milliseconds(), "&receipt=", receipt)
+		err = call(c, "POST", target, "", nil)
 		j.readyAt = readyAfter(max(delay, 1))
 	} else {
 		j.ackSent = true
