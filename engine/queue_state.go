@@ -276,7 +276,8 @@ func (s *QueueState) apply(c *queueChange) error {
 		l.catchUp()
 	}
 	if dead || c.kind == changePurge {
-		s.dead = slices.DeleteFunc(s.dead, func(l lane) bool { return l.next == l.written && l.jobs.empty() && !l.defers() })
+		finished := func(l lane) bool { return l.next == l.written && l.jobs.empty() && !l.defers() }
+		s.dead = slices.DeleteFunc(s.dead, finished)
 	}
 	return nil
 }
