@@ -23,7 +23,7 @@ const (
 	IdleConnsMax = 256
 
 	idleTimeout    = 90 * time.Second // so that an idle link needs no handshake for its check
-	connectTimeout = 10 * time.Second // for TCP, and again for TLS; in net/http both can outlast their request
+	connectTimeout = 10 * time.Second // for TCP, and again for TLS; both can outlast the deadline of their request
 	headBytesMax   = 32 << 10         // of a response
 
 	// A pooled connection that ends later than this after a request was not stale: the other side had begun to work.
@@ -52,11 +52,7 @@ func newTransport(dialer net.Dialer, roots *x509.CertPool, proxy *url.URL) *Tran
 	dialer.Timeout = connectTimeout
 	pooled := &http.Transport{
 		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
-			conn, err := dialer.DialContext(ctx, network, address)
-			if err != nil {
-				return nil, err
-			}
-			return earlyResponseConn{conn}, nil
+			return dial(ctx, &dialer, network, address)
 		},
 		TLSHandshakeTimeout: connectTimeout,
 		TLSClientConfig:     &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots},
@@ -81,9 +77,10 @@ func newTransport(dialer net.Dialer, roots *x509.CertPool, proxy *url.URL) *Tran
 // could do that too, but would try a request that crashes its receiver on every idle connection.
 func (t *Transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	var reusedAt atomic.Pointer[time.Time] // net/http may call a hook from any goroutine
-	var answered atomic.Bool
+	var connected, answered atomic.Bool
 	trace := &httptrace.ClientTrace{
 		GotConn: func(c httptrace.GotConnInfo) {
+			connected.Store(true)
 			reusedAt.Store(nil)
 			if c.Reused {
 				reusedAt.Store(new(time.Now()))
@@ -91,8 +88,12 @@ func (t *Transport) RoundTrip(request *http.Request) (*http.Response, error) {
 		},
 		GotFirstResponseByte: func() { answered.Store(true) },
 	}
-	ctx := request.Context()
+	ctx, dials := withDialStop(request.Context())
 	response, err := t.Transport.RoundTrip(request.WithContext(httptrace.WithClientTrace(ctx, trace)))
+	// After a deadline the connecting goes on, or a host whose handshake takes longer could never be reached.
+	if !connected.Load() && ctx.Err() == context.Canceled {
+		dials.stop()
+	}
 	// Some servers say 408 as they close an idle connection.
 	closed := (err != nil && !answered.Load()) || (err == nil && response.StatusCode == http.StatusRequestTimeout)
 	if at := reusedAt.Load(); closed && at != nil && time.Since(*at) < staleWithin && ctx.Err() == nil {

@@ -3,15 +3,19 @@ package remote
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"ayder/internal/textfile"
 	"ayder/test/testkit"
@@ -159,5 +163,24 @@ func TestAStatusBeforeTheEndOfALargeBodyIsNotLost(t *testing.T) {
 		if got := post(r, body); got != "413 " {
 			t.Fatalf("request %d: %s", i, got)
 		}
+	}
+}
+
+func TestACancelledRequestEndsItsHandshake(t *testing.T) {
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	testkit.Must(t, err)
+	defer silent.Close()
+	r := listed(t, "https://"+silent.Addr().String())
+	r.Transport.TLSHandshakeTimeout = 0
+	ctx, cancel := context.WithCancel(t.Context())
+	request, _ := http.NewRequestWithContext(ctx, "POST", "/", nil)
+	go func() { _, _ = r.RoundTrip(request) }()
+	conn, err := silent.Accept()
+	testkit.Must(t, err)
+	defer conn.Close()
+	cancel()
+	testkit.Must(t, conn.SetDeadline(time.Now().Add(testkit.HangGuard)))
+	if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Error("the connection stays open")
 	}
 }
