@@ -15,6 +15,9 @@ const (
 	failingAfter    = 10 * time.Second      // of nothing but failures, even if requests are still open
 	newJobsPerRetry = 32                    // new jobs that may go first for each retry that fails
 	burst           = 50 * time.Millisecond // of the rate may be sent at once, because each take costs a commit
+
+	slowRounds      = 2 // of late requests that make a receiver slow; one hiccup must not
+	hangingFailures = 2 // in a row, after which a slow receiver is taken to hang
 )
 
 // gate decides how many jobs an endpoint may take, by its concurrency, its rate, Retry-After and the breaker, and what
@@ -35,6 +38,7 @@ type gate struct {
 	newFirst    int           // jobs that may yet go before the retries
 	succeeded   bool          // some request has
 	succeededAt time.Duration
+	lateRounds  int // since the last prompt request; those that were open together are one round
 	streak
 }
 
@@ -46,7 +50,7 @@ type streak struct {
 	lastWasNew    bool                         // the last failure is known to be its job's first
 	unresponsive  bool                         // a request has timed out, and none has succeeded while it was open
 	jobs          map[engine.QueueRef]struct{} // the first failedJobsMax different ones that failed
-	probes        int                          // that have found the receiver unreachable or overloaded
+	probes        int                          // that have found the receiver unreachable, overloaded or hanging
 	probeAt       time.Duration
 	attemptsUsed  int // failures that have used an attempt without any evidence against their job
 	nextAttemptAt time.Duration
@@ -57,8 +61,30 @@ func (g *gate) breakerOpen() bool { return len(g.jobs) >= breakerJobs }
 // onlyProbes reports whether jobs go one at a time. The others stay in the log. Retries count towards
 // the end of the search, or a backlog of fewer than failedJobsMax would flood a broken receiver for good.
 func (g *gate) onlyProbes() bool {
-	return g.breakerOpen() && (g.last.notJobsFault || g.last.timedOut || (g.failures >= failedJobsMax && !g.lastWasNew))
+	return g.breakerOpen() && (g.last.backsOff() || (g.failures >= failedJobsMax && !g.lastWasNew))
 }
+
+func (g *gate) pace() pace {
+	switch {
+	case g.lateRounds < slowRounds:
+		return prompt
+	case g.failures < hangingFailures:
+		return slow
+	}
+	return hanging
+}
+
+// noteLate is given what lateRounds was when the request began.
+func (g *gate) noteLate(rounds int) {
+	if g.lateRounds == rounds {
+		g.lateRounds++
+	}
+}
+
+func (g *gate) notePrompt() { g.lateRounds = 0 }
+
+// noteInterruption makes the receiver slow, so that the job's next request gets all of its time.
+func (g *gate) noteInterruption() { g.lateRounds = max(g.lateRounds, slowRounds) }
 
 // admit returns how many jobs may be taken. If none, ask again at the time returned, or when a request has ended.
 func (g *gate) admit(now time.Duration) (jobs int, until time.Duration) {
@@ -143,14 +169,22 @@ func (g *gate) note(job engine.Receipt, o outcome, probe bool, now time.Duration
 	}
 	switch {
 	case !g.onlyProbes():
-	case o.notJobsFault:
+	case o.backsOff():
 		if probe {
 			g.probes++
 		}
-		g.probeAt = now + probePause(g.probes)
+		g.probeAt = now + g.pause()
 	default:
-		g.probeAt = max(g.probeAt, now+probePauseMin)
+		g.probeAt = max(g.probeAt, now+g.pause())
 	}
+}
+
+// pause is that between the last failure and the next probe.
+func (g *gate) pause() time.Duration {
+	if g.last.backsOff() {
+		return probePause(g.probes)
+	}
+	return probePauseMin
 }
 
 func probePause(n int) time.Duration { return min(probePauseMin<<min(n, 16), probePauseMax) }
@@ -167,7 +201,7 @@ func (g *gate) status(now time.Duration, wasFailing bool) (failing bool, reason 
 	case g.heldUntil > now:
 		return true, "the receiver has asked for a pause with Retry-After"
 	case g.onlyProbes():
-		reason += "; one job at a time is tried until one succeeds"
+		reason += "; one job at a time is tried until one succeeds, now after a pause of " + g.pause().String()
 	case g.breakerOpen():
 		reason += "; no job succeeds, so most failures use no attempt until one does"
 	}

@@ -3,6 +3,7 @@ package push
 import (
 	"container/heap"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -142,7 +143,7 @@ func TestRefusedJobsHardlySlowTheOthers(t *testing.T) {
 func TestADaysOutageMakesNoDeadLetters(t *testing.T) {
 	const day = 24 * time.Hour
 	for outage, requestsMax := range map[outcome]int{
-		refused: failedJobsMax + 90_000, crashed: failedJobsMax + 90_000, notAnswered: 6000, overloaded: 1500,
+		refused: failedJobsMax + 90_000, crashed: failedJobsMax + 90_000, notAnswered: 1200, overloaded: 1500,
 	} {
 		s := simulate(100_000, 5)
 		s.run(always(outage), func() bool { return s.now > day })
@@ -269,5 +270,52 @@ func TestAnOldRequestThatHangsDoesNotHoldBackProbes(t *testing.T) {
 			t.Fatalf("%d jobs, want %d: %+v", jobs, want, g)
 		}
 		g.begin(want, true, now)
+	}
+}
+
+func TestTimeoutsDoubleThePauseBetweenProbes(t *testing.T) {
+	s := simulate(1000, 80)
+	var pauses []int
+	for range 8 {
+		before := s.requests
+		s.run(always(notAnswered), func() bool { return s.requests > before })
+		_, until := s.admit(s.now)
+		pauses = append(pauses, int((until-s.now)/time.Second))
+	}
+	if !slices.Equal(pauses, []int{1, 2, 4, 8, 16, 32, 60, 60}) {
+		t.Error(pauses)
+	}
+	if _, reason := s.status(s.now, true); !strings.Contains(reason, "a pause of 1m0s") {
+		t.Error(reason)
+	}
+}
+
+func TestPaceFollowsRoundsOfLateRequests(t *testing.T) {
+	g := gate{concurrency: 8}
+	round := func(o outcome) {
+		before := g.lateRounds
+		g.begin(8, false, 0)
+		for job := range 8 {
+			g.noteLate(before)
+			g.end(delivery(job), o, false, 0)
+		}
+	}
+	for i, step := range []struct {
+		do   func()
+		want pace
+	}{
+		{func() { round(notAnswered) }, prompt},
+		{func() { round(notAnswered) }, hanging},
+		{func() { round(accepted) }, slow},
+		{g.notePrompt, prompt},
+		{func() { g.noteLate(2) }, prompt}, // a request from before the recovery
+		{func() { round(accepted) }, prompt},
+		{g.notePrompt, prompt},
+		{g.noteInterruption, slow},
+	} {
+		step.do()
+		if g.pace() != step.want {
+			t.Fatalf("step %d: %+v", i, g)
+		}
 	}
 }

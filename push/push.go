@@ -2,7 +2,8 @@
 // Webhooks specifies. Leases, backoff, order and dead letters are the group's own.
 //
 // An endpoint is a definition in the broker (endpoint.go). The leader runs a sender for it (sender.go), whose gate
-// decides how many jobs may be on their way (gate.go). A job becomes a request in headers.go and request.go.
+// decides how many jobs may be on their way (gate.go). Each needs one of the places that all endpoints share
+// (places.go), and is watched while it has it (flight.go). A job becomes a request in headers.go and request.go.
 package push
 
 import (
@@ -15,7 +16,6 @@ import (
 	"sync/atomic"
 
 	"ayder/broker"
-	"ayder/internal/budget"
 	"ayder/internal/clock"
 	"ayder/internal/metrics"
 	"ayder/internal/remote"
@@ -47,7 +47,7 @@ type Options struct {
 type Service struct {
 	options  Options
 	public   *remote.Transport
-	memory   *budget.Semaphore
+	places   places
 	key      atomic.Pointer[key] // replaced by Reload; nil without a file
 	senders  sync.Map            // the set of running *sender
 	draining atomic.Bool         // set once; a sender reads it after it has joined senders
@@ -56,7 +56,7 @@ type Service struct {
 
 // New reads the signing key.
 func New(o Options) (*Service, error) {
-	s := &Service{options: o, public: remote.Public(), memory: budget.NewSemaphore(o.Requests * requestBytes)}
+	s := &Service{options: o, public: remote.Public(), places: newPlaces(o.Requests)}
 	if o.KeyFile == "" {
 		return s, nil
 	}

@@ -36,6 +36,9 @@ type outcome struct {
 	busyFor      time.Duration // for which the receiver may still work on an abandoned request
 }
 
+// backsOff reports whether another job is likely to fare no better, or is costly to try.
+func (o outcome) backsOff() bool { return o.notJobsFault || o.timedOut }
+
 type outcomeKind int
 
 const (

@@ -5,14 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"path"
+	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
-	"ayder/internal/budget"
 )
 
 const (
@@ -35,9 +34,8 @@ type sender struct {
 	requests sync.WaitGroup
 	ended    chan struct{}
 
-	spare         atomic.Pointer[budget.Claim] // memory for the next job, which the group's loop replaces in a take
-	awaitsMemory  atomic.Bool                  // cleared by whoever frees some
-	adoptOriginAt time.Duration                // when adoptOrigin may be tried
+	usher         usher
+	adoptOriginAt time.Duration // when adoptOrigin may be tried
 
 	mu         sync.Mutex
 	gate       gate
@@ -72,7 +70,7 @@ func (s *sender) run() (err error) {
 	if s.Rate > 0 {
 		s.gate.interval = time.Duration(float64(time.Second) / s.Rate)
 	}
-	s.takeClaim()
+	s.usher.places, s.usher.wake = &s.places, s.worker.Wake
 	ctx, abandon := context.WithCancel(context.Background())
 	defer abandon()
 
@@ -80,7 +78,7 @@ func (s *sender) run() (err error) {
 		err = s.step(ctx)
 	}
 
-	s.spare.Load().Release()
+	s.usher.release()
 	defer time.AfterFunc(stopGrace, abandon).Stop()
 	s.requests.Wait()
 	return err
@@ -99,12 +97,14 @@ func (s *sender) step(ctx context.Context) error {
 	now := s.now()
 	limit, until := s.gate.admit(now)
 	probe, newFirst := s.gate.onlyProbes(), s.gate.prefersNew()
+	pace, lateRounds := s.gate.pace(), s.gate.lateRounds
 	mustPause, err := s.mustPause, s.err
 	s.mustPause = false
 	s.mu.Unlock()
 	to, unreachable := s.target(&s.Settings)
 	secrets, unsigned := s.secrets(&s.signing)
-	awaitsMemory := s.awaitsMemory.Load()
+	s.usher.setPace(pace)
+	awaitsPlace := s.usher.waits.Load()
 	switch {
 	case err != nil:
 		return err
@@ -132,24 +132,25 @@ func (s *sender) step(ctx context.Context) error {
 		s.runner.Report(broker.RunnerFailing, unreachable.Error())
 	case unsigned != nil:
 		s.runner.Report(broker.RunnerFailing, unsigned.Error())
-	case limit == 0 || awaitsMemory:
+	case limit == 0 || awaitsPlace:
 		s.report()
 	default:
-		jobs, err := s.take(limit, probe, newFirst)
+		jobs, places, err := s.take(limit, probe, newFirst)
 		if err != nil {
 			return err
 		}
 		for i := range jobs {
-			s.requests.Go(func() { s.send(ctx, to, &jobs[i], secrets, probe) })
+			f := &flight{Job: &jobs[i], place: &places[i], probe: probe, pace: pace, lateRounds: lateRounds}
+			s.requests.Go(func() { s.send(ctx, to, f, secrets) })
 		}
 		s.report()
 		if len(jobs) > 0 {
 			return nil
 		}
-		awaitsMemory = s.awaitsMemory.Load()
+		awaitsPlace = s.usher.waits.Load()
 	}
-	if !awaitsMemory {
-		s.spare.Load().Release()
+	if !awaitsPlace {
+		s.usher.release()
 	}
 	s.worker.Sleep(until)
 	return nil
@@ -196,86 +197,30 @@ func (s *sender) report() {
 	s.mu.Lock()
 	failing, reason := s.gate.status(s.now(), s.runner.Status().State == broker.RunnerFailing)
 	s.mu.Unlock()
+	if wait := s.usher.waitReason(); wait != "" {
+		reason = strings.TrimPrefix(reason+"; "+wait, "; ")
+	}
 	switch unreadable := s.worker.Unreadable(); {
 	case unreadable != nil:
 		s.runner.Report(broker.RunnerFailing, unreadable.Message)
 	case failing:
 		s.runner.Report(broker.RunnerFailing, reason)
-	case s.awaitsMemory.Load():
-		s.runner.Report(broker.RunnerRunning, "it waits, because the node's memory for open requests is used up")
 	default:
 		s.runner.Report(broker.RunnerRunning, reason)
 	}
 }
 
-func (s *sender) take(limit int, probe, newFirst bool) ([]broker.Job, error) {
+func (s *sender) take(limit int, probe, newFirst bool) ([]broker.Job, []place, error) {
 	began := s.now()
 	jobs, err := s.worker.Take(broker.Take{
 		Limit: limit, Bytes: takeBytes, LeaseMs: uint64((s.timeout() + leaseMargin).Milliseconds()),
-		NewFirst: newFirst, Fits: s.reserve,
-	}, s.takeClaim)
+		NewFirst: newFirst, Fits: s.usher.reserve,
+	}, s.usher.assign)
+	places := s.usher.endTake(len(jobs))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.gate.begin(len(jobs), probe, began)
-	return jobs, err
-}
-
-// reserve claims memory for a message, or queues for it. A huge one counts as less than half of the limit, or its
-// receiver could stop all other endpoints by hanging. Three such messages reach the limit.
-func (s *sender) reserve(size int) bool {
-	size = min(size, s.memory.Stats().Limit*2/5)
-	s.awaitsMemory.Store(true)
-	fits := s.spare.Load().Reserve(max(size, requestBytes), func() {
-		s.awaitsMemory.Store(false)
-		s.worker.Wake()
-	})
-	if fits {
-		s.awaitsMemory.Store(false)
-	}
-	return fits
-}
-
-func (s *sender) takeClaim() *budget.Claim { return s.spare.Swap(s.memory.Claim(s)) }
-
-func (s *sender) send(ctx context.Context, to target, job *broker.Job, secrets []key, probe bool) {
-	o := outcome{kind: abandoned}
-	// A request must end within its lease, or it could overlap with a later job of its key.
-	began := time.Now()
-	if timeout := s.timeout() - max(began.Sub(job.Leased)-leaseMargin/2, 0); timeout > 0 {
-		s.counters.Open.Add(1)
-		o = to.post(ctx, s.header(&job.Delivery, secrets), job.Message.Value, timeout)
-		s.counters.Open.Add(-1)
-		s.count(o, time.Since(began))
-	}
-	job.Message = nil // the other jobs of its take would keep it alive
-	job.Memory.Release()
-	s.mu.Lock()
-	wasOpen := s.gate.breakerOpen()
-	verdict := s.gate.end(job.Receipt, o, probe, s.now())
-	if s.gate.breakerOpen() && !wasOpen {
-		s.counters.Trips.Add(1)
-	}
-	s.mustPause = s.mustPause || o.kind == gone
-	s.mu.Unlock()
-	s.worker.Wake()
-	s.commit(broker.JobVerdict{Receipt: job.Receipt, Verdict: verdict})
-}
-
-func (s *sender) count(o outcome, took time.Duration) {
-	switch o.kind {
-	case abandoned:
-		return
-	case delivered:
-		s.runner.Count(1, 0)
-		s.counters.Delivered.Add(1)
-	case unavailable:
-		s.runner.Count(0, 1)
-		s.counters.Unavailable.Add(1)
-	default:
-		s.runner.Count(0, 1)
-		s.counters.Failed.Add(1)
-	}
-	s.counters.Micros.Add(uint64(took.Microseconds()))
+	return jobs, places, err
 }
 
 // commit has a verdict committed. If a commit fails, its jobs come again when the leases end.

@@ -274,6 +274,8 @@ var families = []family{
 		func(p *Push) float64 { return float64(p.Open.Load()) }),
 	pushFamily("breaker_trips_total", "Times that the breaker of an endpoint has opened.", prometheus.CounterValue,
 		func(p *Push) float64 { return float64(p.Trips.Load()) }),
+	pushFamily("interrupted_requests_total", "Late requests that were ended early, to make room for others.",
+		prometheus.CounterValue, func(p *Push) float64 { return float64(p.Interrupted.Load()) }),
 
 	perPipeline("pipeline_lag_messages", "Messages that the pipeline has not read yet.",
 		func(p *Pipeline) float64 { return float64(p.Lag) }),

@@ -11,6 +11,7 @@ type Push struct {
 	Delivered, Failed, Unavailable atomic.Uint64
 	Micros                         atomic.Uint64 // that those have taken
 	Trips                          atomic.Uint64 // of breakers
+	Interrupted                    atomic.Uint64 // requests that were late, to make room for others
 	Open                           atomic.Int64
 }
 
