@@ -2,6 +2,7 @@ package push
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"ayder/broker"
@@ -14,11 +15,10 @@ type flight struct {
 	pace       pace // the gate's, when the job was taken
 	lateRounds int  // likewise
 
-	// sender.mu guards these.
-	place     *place
-	timer     *time.Timer // for check; nil once the request has ended
-	interrupt context.CancelFunc
-	late      bool
+	mu    sync.Mutex // is taken before sender.mu
+	place *place
+	timer *time.Timer // for check; nil once the request has ended
+	late  bool
 }
 
 // send makes a job's request, and has its verdict committed.
@@ -26,17 +26,28 @@ func (s *sender) send(ctx context.Context, to target, f *flight, secrets []key) 
 	o := outcome{kind: abandoned}
 	// A request must end within its lease, or it could overlap with a later job of its key.
 	began := time.Now()
-	if timeout := s.timeout() - max(began.Sub(f.Leased)-leaseMargin/2, 0); timeout > 0 {
+	timeout := s.timeout() - max(began.Sub(f.Leased)-leaseMargin/2, 0)
+	if timeout > 0 {
+		header := s.header(&f.Delivery, secrets)
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		s.watch(f, cancel)
 		s.counters.Open.Add(1)
-		o = to.post(s.watch(ctx, f), s.header(&f.Delivery, secrets), f.Message.Value, timeout)
+		o = to.post(ctx, cancel, header, f.Message.Value)
 		s.counters.Open.Add(-1)
-		took := time.Since(began)
-		s.endWatch(f, took >= timeout)
-		s.count(o, took)
+		f.endWatch()
+		s.count(o, time.Since(began))
 	}
 	f.Message = nil // the other jobs of its take would keep it alive
 	f.place.release()
+	timedOut := time.Since(began) >= timeout
 	s.mu.Lock()
+	switch {
+	case f.late || o.kind == abandoned:
+	case timedOut: // before lateAfter
+		s.gate.noteLate(f.lateRounds)
+	default:
+		s.gate.notePrompt()
+	}
 	wasOpen := s.gate.breakerOpen()
 	verdict := s.gate.end(f.Receipt, o, f.probe, s.now())
 	if s.gate.breakerOpen() && !wasOpen {
@@ -48,24 +59,24 @@ func (s *sender) send(ctx context.Context, to target, f *flight, secrets []key) 
 	s.commit(broker.JobVerdict{Receipt: f.Receipt, Verdict: verdict})
 }
 
-// watch returns the context for a request, which check may end. endWatch must follow.
-func (s *sender) watch(ctx context.Context, f *flight) context.Context {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	ctx, f.interrupt = context.WithCancel(ctx)
-	f.timer = time.AfterFunc(lateAfter, func() { s.check(f) })
-	return ctx
+// watch has a request checked once it is late. endWatch must follow.
+func (s *sender) watch(f *flight, interrupt func()) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.timer = time.AfterFunc(lateAfter, func() { s.check(f, interrupt) })
 }
 
 // check looks at a request that is late, and interrupts it if it keeps others waiting. That may cost a duplicate. But
 // only a request shows that a receiver hangs, so when hundreds begin to, or after a restart, they would otherwise take
 // all places for one timeout after the other.
-func (s *sender) check(f *flight) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (s *sender) check(f *flight, interrupt func()) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	if f.timer == nil {
 		return
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if !f.late {
 		f.late = true
 		s.gate.noteLate(f.lateRounds)
@@ -82,23 +93,14 @@ func (s *sender) check(f *flight) {
 	f.place[slow].Release() // at once, or the requests that are checked before this one has ended would go too
 	s.gate.noteInterruption()
 	s.counters.Interrupted.Add(1)
-	f.interrupt()
+	interrupt()
 }
 
-// endWatch takes a request that has timed out for late, however short its timeout is.
-func (s *sender) endWatch(f *flight, timedOut bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (f *flight) endWatch() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	f.timer.Stop()
 	f.timer = nil
-	f.interrupt()
-	switch {
-	case f.late:
-	case timedOut:
-		s.gate.noteLate(f.lateRounds)
-	default:
-		s.gate.notePrompt()
-	}
 }
 
 func (s *sender) count(o outcome, took time.Duration) {

@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -18,30 +17,42 @@ import (
 	"ayder/engine"
 	"ayder/internal/clock"
 	"ayder/internal/record"
+	"ayder/internal/remote"
 	"ayder/internal/textfile"
 	"ayder/test/testkit"
 )
+
+func targetAt(t *testing.T, address string) target {
+	path := filepath.Join(t.TempDir(), "remotes")
+	testkit.Must(t, os.WriteFile(path, []byte("r "+address), 0o600))
+	remotes, err := remote.Open(textfile.OS, path)
+	testkit.Must(t, err)
+	to, err := (&Service{options: Options{Remotes: remotes}}).target(&Settings{Remote: "r"})
+	testkit.Must(t, err)
+	return to
+}
 
 func TestATimeoutWhileConnectingIsNoFaultOfTheJob(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	testkit.Must(t, err)
 	defer silent.Close()
-	to := target{new(http.Transport), &url.URL{Scheme: "https", Host: silent.Addr().String()}}
-	if o := to.post(t.Context(), http.Header{}, nil, 10*time.Millisecond); o.kind != unavailable || !o.notJobsFault {
+	to := targetAt(t, "https://"+silent.Addr().String())
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+	if o := to.post(ctx, cancel, http.Header{}, nil); o.kind != unavailable || !o.notJobsFault {
 		t.Errorf("%+v", o)
 	}
 }
 
 func TestAnAbandonedRequestHoldsItsJobUntilTheTimeout(t *testing.T) {
-	ctx, abandon := context.WithCancel(t.Context())
+	ctx, abandon := context.WithTimeout(t.Context(), time.Hour)
 	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		abandon()
 		<-r.Context().Done()
 	}))
 	defer receiver.Close()
-	to := target{new(http.Transport), &url.URL{Scheme: "http", Host: receiver.Listener.Addr().String()}}
+	to := targetAt(t, receiver.URL)
 	for _, least := range []time.Duration{50 * time.Minute, 0} { // the second request is never sent
-		v := new(gate).end(engine.Receipt{}, to.post(ctx, http.Header{}, nil, time.Hour), false, 0)
+		v := new(gate).end(engine.Receipt{}, to.post(ctx, abandon, http.Header{}, nil), false, 0)
 		delay := time.Duration(v.Ms) * time.Millisecond
 		if v.Kind != engine.Release || delay < least || delay > 2*least {
 			t.Errorf("%+v, want %v or more", v, least)

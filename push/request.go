@@ -8,10 +8,8 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptrace"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -49,26 +47,23 @@ const (
 	abandoned               // by this node
 )
 
-// post makes one request. The status alone decides its outcome.
-func (t target) post(ctx context.Context, h http.Header, body []byte, timeout time.Duration) outcome {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+// post makes one request, until the deadline of ctx, and then cancels that. The status alone decides its outcome.
+func (t target) post(ctx context.Context, cancel context.CancelFunc, h http.Header, body []byte) outcome {
 	defer cancel()
-	var connected atomic.Bool // net/http may call a hook from any goroutine
-	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
-	deadline, _ := ctx.Deadline()
-	ctx = httptrace.WithClientTrace(ctx, trace)
 	request, _ := http.NewRequestWithContext(ctx, http.MethodPost, "", bytes.NewReader(body)) // constants cannot fail
 	request.URL, request.Header = t.url, h
 	response, err := t.transport.RoundTrip(request)
+	_, unsent := errors.AsType[remote.UnsentError](err)
 	switch {
-	case err != nil && ctx.Err() == context.Canceled && connected.Load():
+	case err != nil && ctx.Err() == context.Canceled && !unsent:
+		deadline, _ := ctx.Deadline()
 		return outcome{kind: abandoned, busyFor: max(time.Until(deadline), 0)}
 	case err != nil && ctx.Err() == context.Canceled:
 		return outcome{kind: abandoned}
-	case err != nil && ctx.Err() != nil && connected.Load():
+	case err != nil && ctx.Err() != nil && !unsent:
 		return outcome{kind: failed, reason: "no response within timeout_ms", timedOut: true}
 	case err != nil:
-		unsent := !connected.Load() || errors.As(err, new(remote.ProxyError))
+		unsent = unsent || errors.As(err, new(remote.ProxyError))
 		return outcome{kind: unavailable, reason: explain(err), notJobsFault: unsent}
 	}
 	defer response.Body.Close()

@@ -41,6 +41,11 @@ func (e ProxyError) Error() string {
 	return text
 }
 
+// UnsentError is that of a request which has got no connection.
+type UnsentError struct{ error }
+
+func (e UnsentError) Unwrap() error { return e.error }
+
 // Transport makes requests that may be repeated. Any goroutine may use it.
 type Transport struct {
 	*http.Transport
@@ -90,9 +95,12 @@ func (t *Transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	}
 	ctx, dials := withDialStop(request.Context())
 	response, err := t.Transport.RoundTrip(request.WithContext(httptrace.WithClientTrace(ctx, trace)))
-	// After a deadline the connecting goes on, or a host whose handshake takes longer could never be reached.
-	if !connected.Load() && ctx.Err() == context.Canceled {
-		dials.stop()
+	if err != nil && !connected.Load() {
+		// After a deadline the connecting goes on, or a host whose handshake takes longer could never be reached.
+		if ctx.Err() == context.Canceled {
+			dials.stop()
+		}
+		return nil, UnsentError{err}
 	}
 	// Some servers say 408 as they close an idle connection.
 	closed := (err != nil && !answered.Load()) || (err == nil && response.StatusCode == http.StatusRequestTimeout)
