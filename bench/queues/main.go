@@ -1,7 +1,8 @@
 // Command queues measures queue groups on real servers.
 //
-//	queues rate    take and acknowledge beside synced produce, NATS and Redis
-//	queues push    pushes a second beside a pulling worker, and the time from produce to arrival
+//	queues rate     take and acknowledge beside synced produce, NATS and Redis
+//	queues push     pushes a second beside a pulling worker, and the time from produce to arrival
+//	queues hanging  that time for thousands of receivers, while a fifth of them hang
 package main
 
 import (
@@ -26,6 +27,7 @@ type config struct {
 	rounds             int
 	duration           time.Duration
 	connections        int
+	endpoints          int
 	out                io.Writer
 	facts              result.Facts
 }
@@ -39,11 +41,11 @@ func main() {
 
 func run(args []string, out io.Writer) (err error) {
 	parts := map[string]struct {
-		run  func(*config) error
-		jobs int
-	}{"rate": {rate, 100_000}, "push": {push, 50_000}}
+		run          func(*config) error
+		jobs, rounds int
+	}{"rate": {rate, 100_000, 5}, "push": {push, 50_000, 5}, "hanging": {hanging, 6000, 1}}
 	if len(args) == 0 || parts[args[0]].run == nil {
-		return errors.New("usage: queues rate|push [flags] [-- flags of ayder]")
+		return errors.New("usage: queues rate|push|hanging [flags] [-- flags of ayder]")
 	}
 	c, part := &config{out: out, facts: result.Facts{}}, parts[args[0]]
 	f := flag.NewFlagSet("queues "+args[0], flag.ContinueOnError)
@@ -51,10 +53,12 @@ func run(args []string, out io.Writer) (err error) {
 	f.StringVar(&c.nats, "nats", "", "rate: nats-server; left out if not given")
 	f.StringVar(&c.redis, "redis", "", "rate: redis-server; left out if not given")
 	f.StringVar(&c.dir, "dir", "", "where the data goes; the temporary directory if not given")
-	f.IntVar(&c.jobs, "jobs", part.jobs, "of a round")
-	f.IntVar(&c.rounds, "rounds", 5, "rounds")
-	f.DurationVar(&c.duration, "d", time.Minute, "rate: a round ends after this long, even if jobs are left")
+	f.IntVar(&c.jobs, "jobs", part.jobs, "of a round; hanging: of a phase")
+	f.IntVar(&c.rounds, "rounds", part.rounds, "rounds")
+	f.DurationVar(&c.duration, "d", time.Minute,
+		"rate: a round ends after this long, even if jobs are left; hanging: the length of a phase")
 	f.IntVar(&c.connections, "connections", 64, "connections")
+	f.IntVar(&c.endpoints, "endpoints", 3000, "hanging: push endpoints")
 	file := f.String("json", "", "`file` for the figures")
 	if err := f.Parse(args[1:]); err != nil {
 		return err

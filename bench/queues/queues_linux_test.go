@@ -19,6 +19,7 @@ func TestEveryPartRuns(t *testing.T) {
 	for want, args := range map[string][]string{
 		"take and ack": {"rate", "-jobs=500", "-rounds=1", "-nats=" + nats, "-redis=" + redis},
 		"Push ÷ pull":  {"push", "-jobs=500", "-rounds=1"},
+		"none hangs":   {"hanging", "-jobs=20", "-endpoints=10", "-d=100ms"},
 	} {
 		t.Run(args[0], func(t *testing.T) {
 			t.Parallel()
