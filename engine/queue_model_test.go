@@ -79,6 +79,9 @@ type queueModel struct {
 	receipts []Receipt          // all that were ever given, committed or not
 	foreign  []QueueRef         // what others have written to the dead-letter topic
 
+	interrupted bool  // the last take has ended between two looks
+	squeezed    int64 // memory that other groups have
+
 	ahead, committed refQueue
 	inFlight         []refQueue // after each batch that was appended and not applied
 
@@ -94,8 +97,8 @@ func newQueueModel(t *testing.T, seed uint64) *queueModel {
 	switch seed / 2 % 3 {
 	case 1: // all that waits is deferred, for a while
 		m.config.MemoryFull = func() bool { return m.now/200%4 > 0 }
-	case 2: // and a scan gives each key only a job or two
-		m.config.JobBytesMax = 3000
+	case 2: // as other groups leave it memory, see squeeze
+		m.config.JobBytesMax = 20_000
 	}
 	m.world = newWorld(t, m.config)
 	m.settings = QueueSettings{
@@ -272,11 +275,25 @@ func (m *queueModel) countChanges(d *Dispatcher, from int) {
 	}
 }
 
+// checkBacklogs demands that each blocked message can be found again.
+func (m *queueModel) checkBacklogs(d *Dispatcher) {
+	for _, line := range m.ahead.messages {
+		l := d.state.findLane(line.ref.Stream)
+		if l == nil || !l.blocked.has(line.ref.Offset) {
+			continue
+		}
+		if r, _ := d.state.backlog(l, jobKey(line.message())); !r.has(line.ref.Offset) {
+			m.t.Fatalf("at %d %+v is outside its key's backlog %v", m.now, line, r)
+		}
+	}
+}
+
 func (m *queueModel) take() {
 	m.sweep()
 	m.decide(m.queue(), func(d *Dispatcher) {
 		d.AllowDeferring(true)
 		defer m.countChanges(d, len(d.body))
+		defer m.checkBacklogs(d)
 		for ref, from, ok := d.Next(m.now); ok; ref, from, ok = d.Next(m.now) {
 			if d.Drop(ref) {
 				continue
@@ -290,6 +307,10 @@ func (m *queueModel) take() {
 			}
 			if d.Passes(ref, from, QueueMessage{Record: line.message(), DueMs: line.atMs}, m.now) {
 				d.Pass(ref, from, m.from(ref), m.now)
+				if m.random.IntN(2) == 0 { // the turn's steps are used up, so anything may happen before the next look
+					m.interrupted = true
+					return
+				}
 				continue
 			}
 			lane := d.state.laneIndex(ref.Stream)
@@ -323,6 +344,9 @@ func (m *queueModel) giveVerdict() {
 	}
 	r := m.receipts[len(m.receipts)-1-m.random.IntN(min(len(m.receipts), 6))]
 	v := Verdict{Kind: VerdictKind(max(m.random.IntN(8)-3, 0)), Ms: m.random.Uint64N(90), HasMs: m.random.IntN(2) == 0}
+	if m.interrupted { // a retry gets in the way of whatever that take has begun
+		v, m.interrupted = Verdict{Kind: Release}, false
+	}
 	line := m.ahead.find(r.QueueRef)
 	want := line != nil && line.deliveries == r.Delivery &&
 		(line.state == refLeased || (line.state == refWaiting && line.lapsed && (v.Kind != Extend || !m.full())))
@@ -460,6 +484,13 @@ func (m *queueModel) pauseOrPurge() {
 	}
 }
 
+// squeeze has other groups take so much memory that the group defers all it can, or is at its limit.
+func (m *queueModel) squeeze() {
+	bytes := m.config.JobBytesMax * []int64{2, 2, 5, 5}[m.random.IntN(4)] / 4
+	m.e.jobBytes.Add(bytes - m.squeezed)
+	m.squeezed = bytes
+}
+
 func (m *queueModel) cut() {
 	t := m.e.Topic([]byte("t"))
 	p := t.Partition(m.random.Uint32N(t.Partitions()))
@@ -538,7 +569,7 @@ func (m *queueModel) restart() {
 	e := m.recovered(m.config, m.saved, m.savedAt)
 	sameState(m.t, m.e, e)
 	m.start(e)
-	m.capture = nil
+	m.capture, m.squeezed = nil, 0
 }
 
 func (m *queueModel) compare() {
@@ -567,6 +598,7 @@ func runQueueModel(t *testing.T, seed uint64, steps int) *queueModel {
 		{8, func() { m.later(m.random.Uint64N(25)) }},
 		{4, m.move},
 		{1, m.redrive},
+		{3, m.squeeze},
 		{1, m.cut},
 		{1, m.deleteFinished},
 		{6, m.single},

@@ -180,7 +180,7 @@ func (d *Dispatcher) dropSpentBacklog(l *lane, ref QueueRef) bool {
 	}
 	s := &d.scans[l.stream].blocked
 	r, ok := d.state.backlog(l, s.key)
-	if !s.running || !ok || s.at < r.Next || ref.Offset != r.First-1 || l.blocked.next(s.at) < r.Next {
+	if !s.running || !ok || s.skipped[s.key] || s.at < r.Next || ref.Offset != r.First-1 {
 		return false
 	}
 	s.running = false
