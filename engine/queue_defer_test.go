@@ -11,31 +11,44 @@ import (
 	"ayder/test/testkit"
 )
 
-// backlogRig is a group of one partition, whose messages are only functions of their offsets.
+// partitionSpan lies between the places of two partitions' messages.
+const partitionSpan = 1 << 32
+
+// backlogRig is a group whose messages are only functions of their places. In partition 0, those are their offsets.
 type backlogRig struct {
 	*world
-	key    func(offset uint64) string
-	dateMs func(offset uint64) uint64
+	topic  string
+	key    func(place uint64) string
+	dateMs func(place uint64) uint64
 	leadMs uint64
 	old    bool // the cluster has a node that cannot defer
 	reads  int  // of messages
 }
 
 func newBacklogRig(t testing.TB, jobBytes int64, ordered bool) *backlogRig {
-	r := &backlogRig{world: newWorld(t, Config{JobBytesMax: jobBytes})}
+	return newWorld(t, Config{JobBytesMax: jobBytes}).backlogRig("t", 1, func(s *QueueSettings) { s.Ordered = ordered })
+}
+
+func (w *world) backlogRig(topic string, partitions uint32, change func(*QueueSettings)) *backlogRig {
+	r := &backlogRig{world: w, topic: topic}
 	r.key, r.dateMs = func(uint64) string { return "" }, func(uint64) uint64 { return 0 }
-	r.queueOf("t", 0, func(s *QueueSettings) { s.Ordered, s.LeaseMs = ordered, QueueLeaseMsMax })
+	s := DefaultQueueSettings(topic, "g")
+	s.LeaseMs = QueueLeaseMsMax
+	change(&s)
+	w.configureQueue(w.topic(topic, partitions), "g", s)
 	return r
 }
 
-func (r *backlogRig) queue() *Queue { return partitionT(r.e).Queue(groupG) }
+func (r *backlogRig) partition(n uint32) *Partition { return r.e.Topic([]byte(r.topic)).Partition(n) }
 
-func (r *backlogRig) add(messages uint64) { partitionT(r.e).next.Add(messages) }
+func (r *backlogRig) queue() *Queue { return r.partition(0).Queue(groupG) }
 
-func (r *backlogRig) message(offset uint64) QueueMessage {
+func (r *backlogRig) add(messages uint64) { r.partition(0).next.Add(messages) }
+
+func (r *backlogRig) message(place uint64) QueueMessage {
 	r.reads++
-	key := r.key(offset)
-	return QueueMessage{Record: &record.Record{HasKey: key != "", Key: []byte(key)}, DueMs: r.dateMs(offset) + r.leadMs}
+	key := r.key(place)
+	return QueueMessage{Record: &record.Record{HasKey: key != "", Key: []byte(key)}, DueMs: r.dateMs(place) + r.leadMs}
 }
 
 // lease takes up to so many jobs, as the broker does.
@@ -60,23 +73,26 @@ func (r *backlogRig) look(d *Dispatcher) (leased Receipt, ok bool) {
 	if !ok || d.Drop(ref) {
 		return leased, ok
 	}
-	m := r.message(ref.Offset)
+	first := uint64(ref.Stream.Partition) * partitionSpan
+	m := r.message(first + ref.Offset)
 	if !d.Passes(ref, from, m, r.now) {
 		leased, _ = d.Offer(ref, m.Record, m.DueMs, r.now, r.now+QueueLeaseMsMax)
 		return leased, true
 	}
 	d.Pass(ref, from, func(yield func(QueueMessage) bool) {
-		for offset := ref.Offset + 1; yield(m) && offset < partitionT(r.e).Next(); offset++ {
-			m = r.message(offset)
+		for offset := ref.Offset + 1; yield(m) && offset < r.e.Partition(ref.Stream).Next(); offset++ {
+			m = r.message(first + offset)
 		}
 	}, r.now)
 	return leased, true
 }
 
-func (r *backlogRig) ack(all ...Receipt) {
+func (r *backlogRig) ack(all ...Receipt) { r.say(Verdict{}, all...) }
+
+func (r *backlogRig) say(v Verdict, all ...Receipt) {
 	r.decide(r.queue(), func(d *Dispatcher) {
 		for _, receipt := range all {
-			if !d.ApplyVerdict(receipt, Verdict{}, r.now) {
+			if !d.ApplyVerdict(receipt, v, r.now) {
 				r.t.Fatalf("%+v is stale", receipt)
 			}
 		}
@@ -96,15 +112,15 @@ func (r *backlogRig) workOff() (offsets []uint64) {
 }
 
 func (r *backlogRig) restart() {
-	next := partitionT(r.e).Next()
+	next := r.partition(0).Next()
 	r.start(r.recovered(r.e.Config(), r.checkpoint(), len(r.frames)))
-	partitionT(r.e).next.Store(next)
+	r.partition(0).next.Store(next)
 }
 
 // mustLeaseAnother puts a job behind the backlog, and returns how many messages were read to lease it.
 func (r *backlogRig) mustLeaseAnother() (reads int) {
 	r.t.Helper()
-	before, offset := r.reads, partitionT(r.e).Next()
+	before, offset := r.reads, r.partition(0).Next()
 	r.add(1)
 	got := r.lease(2)
 	if len(got) != 1 || got[0].Offset != offset {
@@ -296,6 +312,20 @@ func TestDeferredMessagesThatFillTheMemoryStillCome(t *testing.T) {
 	r.later(1e6)
 	if done := len(r.workOff()); done != jobs {
 		t.Errorf("%d jobs have come", done)
+	}
+}
+
+// A batched group turns to the next partition after a run. A fair one must not be less fair.
+func TestABurstOfDelayedJobsHoldsUpNoOtherPartitionOfAFairGroup(t *testing.T) {
+	const burst = 1_000_000
+	for _, dispatch := range []Dispatch{DispatchBatched, DispatchFair} {
+		r := newWorld(t, Config{}).backlogRig("t", 2, func(s *QueueSettings) { s.Dispatch = dispatch })
+		r.dateMs = below(burst, func(uint64) uint64 { return r.now + 1e6 })
+		r.add(burst)
+		r.partition(1).next.Add(1)
+		if got := r.lease(1); len(got) != 1 || r.reads > QueueRunMax*(deferredBlockSize+1) {
+			t.Errorf("%s: %d reads for %d job", dispatchNames[dispatch], r.reads, len(got))
+		}
 	}
 }
 

@@ -29,7 +29,8 @@ type Dispatcher struct {
 	scans         map[record.Stream]*laneScans
 
 	turn, delayedTurn rotation // of DispatchBatched
-	fairTurn          int      // of DispatchFair: the lane behind the one that has given the last job
+	fairTurn          int      // of DispatchFair: the lane behind the one whose turn has ended last
+	fairLooks         rotation // in a row at one lane, since then
 	idle              idleLanes
 
 	leadMs, leadMsMax uint64 // of the log's time over the wall's: now, and the most that the jobs' dueMs count on
@@ -221,6 +222,7 @@ func (d *Dispatcher) Offer(ref QueueRef, m *record.Record, dueMs, nowMs, untilMs
 		from, c.key = l.sourceOf(ref.Offset), jobKey(m)
 		blocked = !d.joinKey(ref, c.key)
 	}
+	d.looked(ref, from)
 	if blocked || (j.deliveries == 0 && dueMs > nowMs) { // a job that a repair has made does not know its time yet
 		c.kind = changeWait
 		c.n = 0
@@ -236,9 +238,8 @@ func (d *Dispatcher) Offer(ref QueueRef, m *record.Record, dueMs, nowMs, untilMs
 		}
 		d.enqueue(ref, d.state.job(ref), dueMs)
 	} else {
-		d.fairTurn = d.state.laneIndex(ref.Stream) + 1
+		d.endFairTurn(ref)
 	}
-	d.looked(ref, from)
 	switch {
 	case from == SourceDelayed || from == SourceBlocked:
 		d.recalled(l, from, ref.Offset, c.key)

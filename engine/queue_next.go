@@ -99,6 +99,19 @@ func (d *Dispatcher) looked(ref QueueRef, from Source) {
 			s.looks++
 		}
 	}
+	if d.state.Settings.Dispatch != DispatchFair {
+		return
+	}
+	if lane := d.state.laneIndex(ref.Stream); lane != d.fairLooks.lane {
+		d.fairLooks = rotation{lane: lane}
+	}
+	if d.fairLooks.looks++; d.fairLooks.looks >= QueueRunMax { // a burst of messages that wait must not keep the turn
+		d.endFairTurn(ref)
+	}
+}
+
+func (d *Dispatcher) endFairTurn(ref QueueRef) {
+	d.fairTurn, d.fairLooks = d.state.laneIndex(ref.Stream)+1, rotation{}
 }
 
 // dueDelayed returns a deferred message of any lane that may be due.
