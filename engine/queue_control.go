@@ -96,6 +96,7 @@ func (d *Dispatcher) Purge(t *Topic) (messages uint64) {
 	if messages > 0 {
 		d.change(queueChange{kind: changePurge, ref: QueueRef{Stream: d.queue.host.stream}, n: messages})
 		d.keys, d.scans = keyLines{}, nil
+		d.jobsOverLimit = 0
 		d.walk(jobExhausted, func(ref QueueRef, j job) { d.joinKey(ref, j.key) })
 	}
 	return messages

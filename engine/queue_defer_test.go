@@ -315,6 +315,48 @@ func TestDeferredMessagesThatFillTheMemoryStillCome(t *testing.T) {
 	}
 }
 
+// failAll has each job that is ready fail, and wait long for its retry.
+func (r *backlogRig) failAll() (jobs int) {
+	for some := r.lease(1000); len(some) > 0; some = r.lease(1000) {
+		r.say(Verdict{Kind: Nack, Ms: 1e6, HasMs: true}, some...)
+		jobs += len(some)
+	}
+	return jobs
+}
+
+func TestDelayedJobsThatFailLeaveMemoryForSmallGroups(t *testing.T) {
+	const jobBytes, jobs, few = 1 << 20, 60_000, 100
+	big := newBacklogRig(t, jobBytes, false)
+	small := big.backlogRig("small", 1, func(*QueueSettings) {})
+	dateMs := big.now + 1000
+	big.dateMs = func(uint64) uint64 { return dateMs }
+	big.add(jobs)
+	big.lease(1)
+	big.later(1000)
+	big.failAll()
+	small.add(few)
+	if got := len(small.lease(few)); got != few || big.e.JobBytes() > jobBytes {
+		t.Errorf("%d of %d jobs are leased, at the limit %q; jobs take %d bytes of %d",
+			got, few, small.queue().Limit(), big.e.JobBytes(), jobBytes)
+	}
+	big.later(1e6)
+	if done := len(big.workOff()); done != jobs {
+		t.Errorf("%d jobs have come", done)
+	}
+}
+
+func TestDelayedJobsThatFailStopWhenTheMemoryIsFull(t *testing.T) {
+	r := newBacklogRig(t, 0, false)
+	r.e.config.MemoryFull = func() bool { return true }
+	r.dateMs = func(uint64) uint64 { return 1e6 }
+	r.add(10 * queueJobsFew)
+	r.lease(1)
+	r.later(1e6)
+	if failed := r.failAll(); failed != 2*queueJobsFew {
+		t.Errorf("%d jobs wait for a retry", failed)
+	}
+}
+
 // A batched group turns to the next partition after a run. A fair one must not be less fair.
 func TestABurstOfDelayedJobsHoldsUpNoOtherPartitionOfAFairGroup(t *testing.T) {
 	const burst = 1_000_000

@@ -26,6 +26,7 @@ type Dispatcher struct {
 	exhausted     []QueueRef // oldest first; some may be moved by now
 	keys          keyLines   // of an ordered group
 	mayDefer      bool
+	jobsOverLimit int // made since the group has reached its limit, less those that have ended: see mayRecall
 	scans         map[record.Stream]*laneScans
 
 	turn, delayedTurn rotation // of DispatchBatched
@@ -141,6 +142,9 @@ func (d *Dispatcher) firstLease() (ref QueueRef, endMs uint64) {
 // finish removes a job, and frees its key for the next one.
 func (d *Dispatcher) finish(kind changeKind, ref QueueRef, j job) {
 	d.change(queueChange{kind: kind, ref: ref})
+	if j.state != 0 {
+		d.jobsOverLimit = max(d.jobsOverLimit-1, 0)
+	}
 	if !d.orders(j.key) {
 		return
 	}
@@ -221,6 +225,7 @@ func (d *Dispatcher) Offer(ref QueueRef, m *record.Record, dueMs, nowMs, untilMs
 	if j.state == 0 {
 		from, c.key = l.sourceOf(ref.Offset), jobKey(m)
 		blocked = !d.joinKey(ref, c.key)
+		d.countNewJob(from)
 	}
 	d.looked(ref, from)
 	if blocked || (j.deliveries == 0 && dueMs > nowMs) { // a job that a repair has made does not know its time yet

@@ -43,18 +43,35 @@ func (q *Queue) charge() {
 // group may draw on a reserve when large ones have taken all. One that has next to nothing always goes on.
 func (q *Queue) overMemoryShare(jobs int) bool {
 	e := q.host.owner.engine
-	most := e.config.JobBytesMax
 	if jobs >= queueJobsFew {
-		return e.JobBytes()+q.charged/4 >= most
+		return e.JobBytes()+q.charged/4 >= e.config.JobBytesMax
 	}
-	return jobs >= queueJobsLeast && e.JobBytes() >= most+most/4
+	return jobs >= queueJobsLeast && e.jobReserveUsedUp()
 }
 
-// mayRecall reports whether deferred messages may get jobs. That goes on far beyond the limit for new ones: the memory
-// may be taken by nothing but deferred messages, and only this frees it.
+func (e *Engine) jobReserveUsedUp() bool {
+	most := e.config.JobBytesMax
+	return e.JobBytes() >= most+most/4
+}
+
+// mayRecall reports whether deferred messages may get jobs. At a limit they still do, because the memory may be taken
+// by nothing but deferred messages, and only this frees it. But then they get only as many as a small group has, and
+// the next when one has ended, or jobs that fail would use up the reserve.
 func (d *Dispatcher) mayRecall() bool {
-	e := d.engine()
-	return e.JobBytes() < e.config.JobBytesMax*3/2 || d.state.jobCount() < queueJobsLeast
+	few := queueJobsFew
+	if d.engine().jobReserveUsedUp() {
+		few = queueJobsLeast
+	}
+	return d.jobsOverLimit < few || d.Limit() == ""
+}
+
+// countNewJob precedes the change that gives a message from the cursor or from a scan its job.
+func (d *Dispatcher) countNewJob(from Source) {
+	if from == SourceCursor || d.Limit() == "" {
+		d.jobsOverLimit = 0
+	} else {
+		d.jobsOverLimit++
+	}
 }
 
 // mayOrder reports whether there is memory for the keys of the group's jobs.
