@@ -140,6 +140,11 @@ func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver fun
 		if noSpace || (looks > got.Count && qs.stepsLeft <= 0) {
 			return got, &Wait{queue: q}
 		}
+		if source == engine.SourceSpent {
+			d.EndBacklog(ref)
+			qs.stepsLeft--
+			continue
+		}
 		if d.Drop(ref) {
 			qs.stepsLeft--
 			continue

@@ -97,6 +97,8 @@ type Engine struct {
 	queues    atomic.Int64  // queue groups
 	jobBytes  atomic.Int64  // see JobBytes
 
+	trails, trailStepBytes atomic.Int64 // see TrailBytes
+
 	kv      [KVBuckets]kvBucket
 	streams Streams
 

@@ -112,12 +112,13 @@ const (
 	queueJobBytes     = 37               // of heap for a job, with its part of the tree
 	queueKeyBytes     = 80               // and for its place in the line of its key
 	queueReasonBytes  = 320              // and for why it was given up
-	queueBacklogBytes = 160              // for the backlog of a key, which a leader holds twice
+	queueBacklogBytes = 112              // for the backlog of a key, which a leader holds twice
+	queueTrailBytes   = 96               // for a trail without its steps
 
 	deferredBlockSize     = 64       // offsets that share an entry; at worst, each is read once for each of the others
-	queueLineShareMax     = 256      // jobs that a scan gives one key
+	queueTrailStepsMin    = 32       // bytes that each trail may have, however many there are
+	queueTrailStepsMax    = 4 << 10  // and at most; a message takes from 2, and seldom more than 8
 	queueWaitingKept      = 16 << 10 // waiting jobs of one group, from which on it defers messages
-	queueLineKept         = 64       // jobs of a key that it keeps even so
 	queueDeferredBytesMax = 1 << 10  // a larger delayed message is deferred only if memory is short
 	queueScanAheadMax     = 16 << 10 // delayed messages that are worth reading ahead
 	QueueLookChangesMax   = 33       // changes that a look at one message can make, or at a run of them

@@ -171,6 +171,7 @@ type Queue struct {
 	pending    *record.Batch // the uncommitted batch that creates, changes or deletes the group
 	deadTopic  string        // under which Engine.deadTopics lists the group
 	charged    int64         // its part of Engine.JobBytes
+	trailUse   trailUse      // and of Engine.TrailBytes
 	held       []uint32      // the topics of which it is a holder
 
 	expiredAtMs uint64 // see Loss

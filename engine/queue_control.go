@@ -96,7 +96,7 @@ func (d *Dispatcher) Purge(t *Topic) (messages uint64) {
 	if messages > 0 {
 		d.change(queueChange{kind: changePurge, ref: QueueRef{Stream: d.queue.host.stream}, n: messages})
 		d.keys, d.scans = keyLines{}, nil
-		d.jobsOverLimit = 0
+		d.jobsOverLimit, d.trailUse = 0, trailUse{}
 		d.walk(jobExhausted, func(ref QueueRef, j job) { d.joinKey(ref, j.key) })
 	}
 	return messages
@@ -113,7 +113,6 @@ func (s *QueueState) control(l *lane, c *queueChange) error {
 			}
 			l.jobs = kept
 			l.delayed, l.blocked = deferredSet{}, deferredSet{}
-			l.backlogs = 0
 		}
 		s.blocks, s.backlogs = 0, keyBacklogs{}
 		s.counts[jobWaiting], s.counts[jobLeased] = 0, 0
@@ -122,7 +121,7 @@ func (s *QueueState) control(l *lane, c *queueChange) error {
 		s.Totals.Cancelled++
 		return s.changeJob(l, c)
 	case c.kind == changeCancel && l.deferredAt(offset) != nil:
-		s.Totals.Cancelled += s.undefer(l.deferredAt(offset), offset, offset+1)
+		s.Totals.Cancelled += s.undefer(l, l.deferredAt(offset), offset, offset+1)
 	case c.kind == changeCancel && l.unreached(offset):
 		s.Totals.Cancelled++
 		l.pass(offset)

@@ -68,17 +68,18 @@ func (d *Dispatcher) setFor(l *lane, m QueueMessage, nowMs uint64) *deferredSet 
 		if d.defersDelayed(m, nowMs) {
 			return &l.delayed
 		}
-	} else if _, ok := d.state.backlog(l, jobKey(m.Record)); ok { // a key's first message always gets a job
+	} else if d.defersBlocked(l, jobKey(m.Record)) {
 		return &l.blocked
 	}
 	return nil
 }
 
-// endLine has a key's later messages deferred, if the new job at ref has made its line long enough.
-func (d *Dispatcher) endLine(ref QueueRef, key uint64) {
-	if d.mayDefer && ((d.crowded() && d.keys.length(key) > queueLineKept) || d.shortOfMemory()) {
-		d.changeBacklog(ref.Stream, key, Range{ref.Offset + 1, ref.Offset + 1})
+// defersBlocked never holds for a key's first message in a partition. That gets a job, which the later ones wait for.
+func (d *Dispatcher) defersBlocked(l *lane, key uint64) bool {
+	if _, ok := d.state.backlog(l, key); ok {
+		return true
 	}
+	return d.mayDefer && (d.crowded() || d.shortOfMemory()) && !d.isFree(l, key)
 }
 
 func (d *Dispatcher) changeBacklog(stream record.Stream, key uint64, r Range) {
@@ -88,7 +89,7 @@ func (d *Dispatcher) changeBacklog(stream record.Stream, key uint64, r Range) {
 // deferNew defers the messages at the cursor, for as long as they belong in the same block of the same set.
 func (d *Dispatcher) deferNew(l *lane, messages iter.Seq[QueueMessage], nowMs uint64) (next uint64) {
 	var set *deferredSet
-	var keys keyEnds
+	var keys runKeys
 	first, end := l.next, l.runEnd()
 	firstDueMs := uint64(heldMs)
 	next = first
@@ -97,7 +98,7 @@ func (d *Dispatcher) deferNew(l *lane, messages iter.Seq[QueueMessage], nowMs ui
 		if set == nil {
 			set = to
 		}
-		if to == nil || to != set || next == end || (set == &l.blocked && !keys.note(jobKey(m.Record), next+1)) {
+		if to == nil || to != set || next == end || (set == &l.blocked && !d.addBlocked(l, &keys, next, m)) {
 			break
 		}
 		firstDueMs = min(firstDueMs, m.DueMs)
@@ -108,32 +109,43 @@ func (d *Dispatcher) deferNew(l *lane, messages iter.Seq[QueueMessage], nowMs ui
 	case &l.delayed:
 		d.deferDelayed(l, ref, next-first, firstDueMs)
 	case &l.blocked:
-		for i, key := range keys.keys[:keys.n] {
-			r, _ := d.state.backlog(l, key)
-			d.changeBacklog(l.stream, key, Range{r.First, keys.ends[i]})
-		}
 		d.change(queueChange{kind: changeDeferBlocked, ref: ref, n: next - first, to: d.dateOf(firstDueMs)})
+		for i, key := range keys.keys[:keys.n] {
+			d.changeBacklog(ref.Stream, key, keys.backlogs[i])
+		}
 	}
 	return next
 }
 
-// keyEnds are the keys of a run of messages, each with the offset behind its last.
-type keyEnds struct {
-	keys, ends [QueueLookChangesMax - 1]uint64
-	n          int
+// runKeys are the keys of a run of messages, each with the backlog that it is about to have.
+type runKeys struct {
+	keys     [QueueLookChangesMax - 1]uint64
+	backlogs [QueueLookChangesMax - 1]Range
+	n        int
 }
 
-// note returns false if there is no space for another key.
-func (k *keyEnds) note(key, end uint64) bool {
-	i := slices.Index(k.keys[:k.n], key)
+// addBlocked adds a message to a run, and to its key's trail if that has all before it. It returns false if the run has
+// no space for another key.
+func (d *Dispatcher) addBlocked(l *lane, run *runKeys, offset uint64, m QueueMessage) bool {
+	key := jobKey(m.Record)
+	i := slices.Index(run.keys[:run.n], key)
 	if i < 0 {
-		if k.n == len(k.keys) {
+		if run.n == len(run.keys) {
 			return false
 		}
-		i = k.n
-		k.n++
+		r, ok := d.state.backlog(l, key)
+		if !ok {
+			r = Range{offset, offset}
+		}
+		i = run.n
+		run.keys[i], run.backlogs[i] = key, r
+		run.n++
 	}
-	k.keys[i], k.ends[i] = key, end
+	r := &run.backlogs[i]
+	if d.trailOf(l, key).end(*r) >= r.Next && !d.isFree(l, key) {
+		d.extendTrail(l, key, offset, m.DueMs)
+	}
+	r.Next = offset + 1
 	return true
 }
 

@@ -70,6 +70,10 @@ func (r *backlogRig) lease(limit int) (all []Receipt) {
 
 func (r *backlogRig) look(d *Dispatcher) (leased Receipt, ok bool) {
 	ref, from, ok := d.Next(r.now)
+	if ok && from == SourceSpent {
+		d.EndBacklog(ref)
+		return leased, true
+	}
 	if !ok || d.Drop(ref) {
 		return leased, ok
 	}
@@ -132,8 +136,9 @@ func (r *backlogRig) mustLeaseAnother() (reads int) {
 
 func (r *backlogRig) mustBeEmpty() {
 	r.t.Helper()
-	if c := r.queue().Snapshot().Counts(r.e, r.now, r.leadMs); c.Waiting+c.Delayed > 0 || r.e.JobBytes() > 0 {
-		r.t.Fatalf("%+v and %d bytes are left", c, r.e.JobBytes())
+	bytes := r.e.JobBytes() + r.e.TrailBytes()
+	if c := r.queue().Snapshot().Counts(r.e, r.now, r.leadMs); c.Waiting+c.Delayed > 0 || bytes > 0 {
+		r.t.Fatalf("%+v and %d bytes are left", c, bytes)
 	}
 }
 
@@ -194,7 +199,7 @@ func TestFarDatesHoldUpNoJobAndAllComeOnTime(t *testing.T) {
 func TestLongKeysHoldUpNoJobAndKeepTheirOrder(t *testing.T) {
 	testkit.Slow(t)
 	const jobs = 30_000
-	for _, c := range []struct{ keys, readsEach int }{{1, 3}, {3, 6}, {300, 60}} {
+	for _, c := range []struct{ keys, readsEach int }{{1, 3}, {3, 5}, {300, 8}} {
 		r := newBacklogRig(t, 512<<10, true)
 		r.key = below(jobs, func(offset uint64) string { return strconv.Itoa(int(mix(1, offset) % uint64(c.keys))) })
 		r.add(jobs)

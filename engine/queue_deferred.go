@@ -14,8 +14,8 @@ import (
 //   - A delayed message is found again by its block, which knows when its first message is due.
 //   - A message that waits for its key is found again by the key's backlog, a range of offsets to search.
 //
-// This file has that state, and the changes to it. queue_defer.go decides what to defer, and queue_scan.go finds it
-// again. Decision 0058 has the costs.
+// This file has that state, and the changes to it. queue_defer.go decides what to defer, queue_scan.go finds it again,
+// and queue_trail.go spares most searches. Decision 0058 has the costs.
 
 // deferredBlock is the deferred messages among deferredBlockSize offsets.
 type deferredBlock struct {
@@ -119,8 +119,8 @@ func (l *lane) deferredAt(offset uint64) *deferredSet {
 	return nil
 }
 
-// defers reports whether the lane has a deferred message or a backlog.
-func (l *lane) defers() bool { return l.delayed.messages+l.blocked.messages > 0 || l.backlogs > 0 }
+// defers reports whether the lane has a deferred message.
+func (l *lane) defers() bool { return l.delayed.messages+l.blocked.messages > 0 }
 
 func (l *lane) nextDeferred(from uint64) uint64 {
 	return min(l.delayed.next(from), l.blocked.next(from))
@@ -143,11 +143,14 @@ func (s *QueueState) putBlock(set *deferredSet, b deferredBlock) {
 }
 
 // undefer takes the messages from one offset to before another out of the first one's block, and returns how many.
-func (s *QueueState) undefer(set *deferredSet, from, to uint64) uint64 {
+func (s *QueueState) undefer(l *lane, set *deferredSet, from, to uint64) uint64 {
 	b := set.block(from)
 	removed := b.cut(from, to)
 	b.mask &^= removed.mask
 	s.putBlock(set, b)
+	if set == &l.blocked && set.messages == 0 { // no take need come to find them empty
+		s.backlogs.drop(l.stream)
+	}
 	return removed.count()
 }
 
@@ -157,37 +160,57 @@ type laneKey struct {
 	key    uint64
 }
 
-// keyBacklogs say where keys have blocked messages. Each range begins right behind its key's last job, so it needs to
-// be searched when that job has ended. While a key has a range, even an empty one, its new messages are deferred.
+// keyBacklogs say where keys have blocked messages, by partition and key. While a key has a range, its new messages are
+// deferred. A partition without blocked messages has none.
 type keyBacklogs struct {
-	ranges map[laneKey]Range
-	shared bool // a clone has the same map
+	ranges map[record.Stream]map[uint64]Range
+	count  int
+	shared bool // a clone has the same maps
+}
+
+// own must precede a change.
+func (k *keyBacklogs) own() {
+	if k.shared || k.ranges == nil {
+		all := make(map[record.Stream]map[uint64]Range, len(k.ranges))
+		for stream, ranges := range k.ranges {
+			all[stream] = maps.Clone(ranges)
+		}
+		k.ranges, k.shared = all, false
+	}
+}
+
+// drop removes those of a partition.
+func (k *keyBacklogs) drop(stream record.Stream) {
+	if ranges, ok := k.ranges[stream]; ok {
+		k.own()
+		k.count -= len(ranges)
+		delete(k.ranges, stream)
+	}
 }
 
 // setBacklog stores a key's range, or removes it if that is the zero Range.
 func (s *QueueState) setBacklog(l *lane, key uint64, r Range) {
+	if l.blocked.messages == 0 { // a repair has lost them
+		return
+	}
 	k := &s.backlogs
-	if k.ranges == nil {
-		k.ranges = map[laneKey]Range{}
-	} else if k.shared {
-		k.ranges = maps.Clone(k.ranges)
+	k.own()
+	if k.ranges[l.stream] == nil {
+		k.ranges[l.stream] = map[uint64]Range{}
 	}
-	k.shared = false
-	before := len(k.ranges)
+	ranges := k.ranges[l.stream]
+	k.count -= len(ranges)
 	if r == (Range{}) {
-		delete(k.ranges, laneKey{l.stream, key})
+		delete(ranges, key)
 	} else {
-		k.ranges[laneKey{l.stream, key}] = r
+		ranges[key] = r
 	}
-	l.backlogs += len(k.ranges) - before
-	if len(k.ranges) == 0 {
-		k.ranges = nil // a map never shrinks
-	}
+	k.count += len(ranges)
 }
 
 func (s *QueueState) backlog(l *lane, key uint64) (r Range, ok bool) {
-	if l.backlogs > 0 {
-		r, ok = s.backlogs.ranges[laneKey{l.stream, key}]
+	if l.blocked.messages > 0 {
+		r, ok = s.backlogs.ranges[l.stream][key]
 	}
 	return r, ok
 }
@@ -197,7 +220,7 @@ func (s *QueueState) changeDeferred(l *lane, c *queueChange) error {
 	offset, set := c.ref.Offset, l.deferredAt(c.ref.Offset)
 	switch {
 	case c.kind == changeDeferDelayed && set == &l.blocked && c.n == 1: // the group is no longer ordered
-		s.undefer(set, offset, offset+1)
+		s.undefer(l, set, offset, offset+1)
 		s.deferRun(&l.delayed, c)
 	case c.kind == changeDeferDelayed && l.hasRun(offset, c.n):
 		s.deferRun(&l.delayed, c)
@@ -212,7 +235,7 @@ func (s *QueueState) changeDeferred(l *lane, c *queueChange) error {
 		b.dateMs, b.dueMs = c.to, c.to
 		s.putBlock(&l.delayed, b)
 	case c.kind == changeExpireDeferred && set != nil:
-		s.Totals.Expired += s.undefer(set, offset, c.to)
+		s.Totals.Expired += s.undefer(l, set, offset, c.to)
 	default:
 		return ErrDiverged
 	}
@@ -245,7 +268,7 @@ func (s *QueueState) deferRun(set *deferredSet, c *queueChange) {
 
 // recall gives a deferred message its job. A blocked one is the first of its key's backlog, which moves past it.
 func (s *QueueState) recall(l *lane, set *deferredSet, j job) {
-	s.undefer(set, j.offset, j.offset+1)
+	s.undefer(l, set, j.offset, j.offset+1)
 	l.jobs.insert(j)
 	r, ok := s.backlog(l, j.key)
 	if set != &l.blocked || !ok || !r.has(j.offset) {

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"encoding/binary"
 	"maps"
 	"math"
@@ -30,7 +29,6 @@ const deferredTag = 14
 //	backlogs      keys | × ( key | first | next )
 func (c *Capture) appendDeferred(dst []byte) []byte {
 	for _, q := range c.sortedQueues() {
-		keys := q.backlogs.sortedKeys()
 		for l := range q.allLanes {
 			if !l.defers() {
 				continue
@@ -38,23 +36,14 @@ func (c *Capture) appendDeferred(dst []byte) []byte {
 			dst = appendShortName(appendUvarints(dst, uint64(q.Topic)), q.Name)
 			dst = appendUvarints(dst, uint64(l.stream.Topic), uint64(l.stream.Partition))
 			dst = l.blocked.appendTo(l.delayed.appendTo(dst, c.encoding), c.encoding)
-			dst = appendUvarints(dst, uint64(l.backlogs))
-			first, _ := slices.BinarySearchFunc(keys, laneKey{stream: l.stream}, laneKey.compare)
-			for _, k := range keys[first : first+l.backlogs] {
-				r := q.backlogs.ranges[k]
-				dst = c.encoding.appended(appendUvarints(dst, k.key, r.First, r.Next))
+			ranges := q.backlogs.ranges[l.stream]
+			dst = appendUvarints(dst, uint64(len(ranges)))
+			for _, key := range slices.Sorted(maps.Keys(ranges)) {
+				dst = c.encoding.appended(appendUvarints(dst, key, ranges[key].First, ranges[key].Next))
 			}
 		}
 	}
 	return dst
-}
-
-func (k laneKey) compare(o laneKey) int {
-	return cmp.Or(QueueRef{Stream: k.stream}.Compare(QueueRef{Stream: o.stream}), cmp.Compare(k.key, o.key))
-}
-
-func (k *keyBacklogs) sortedKeys() []laneKey {
-	return slices.SortedFunc(maps.Keys(k.ranges), laneKey.compare)
 }
 
 func (s *deferredSet) appendTo(dst []byte, work *encoding) []byte {

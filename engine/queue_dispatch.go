@@ -28,6 +28,10 @@ type Dispatcher struct {
 	mayDefer      bool
 	jobsOverLimit int // made since the group has reached its limit, less those that have ended: see mayRecall
 	scans         map[record.Stream]*laneScans
+	trailUse      trailUse
+
+	// Jobs that are due go first. Trails make one after the other, so after each run of those the rest gets a run.
+	recalls, looksBeforeJobs int
 
 	turn, delayedTurn rotation // of DispatchBatched
 	fairTurn          int      // of DispatchFair: the lane behind the one whose turn has ended last
@@ -77,6 +81,8 @@ func (d *Dispatcher) Flush(b *record.Batch) bool {
 		b.AppendCommand(record.SectionQueueChanges, d.queue.host.stream, d.state.ID, d.body)
 		d.body, d.changes = d.body[:0], 0
 		d.shared.inFlight++
+	}
+	if changed || d.trailUse != d.queue.trailUse {
 		d.queue.charge()
 	}
 	d.idle = idleLanes{}
@@ -91,8 +97,12 @@ func (d *Dispatcher) change(c queueChange) {
 	d.body = c.appendTo(d.body)
 	d.changes++
 	d.unshare(c.ref)
+	backlogs := d.state.backlogs.count
 	if err := d.state.apply(&c); err != nil {
 		panic("bug: a queue group has decided on a change that it cannot make")
+	}
+	if d.state.backlogs.count < backlogs {
+		d.forgetTrails(c.ref.Stream, c.key)
 	}
 }
 
@@ -139,7 +149,8 @@ func (d *Dispatcher) firstLease() (ref QueueRef, endMs uint64) {
 	return QueueRef{first.stream, first.jobs.earliest(jobLeased)}, endMs
 }
 
-// finish removes a job, and frees its key for the next one.
+// finish removes a job, and frees its key for the next one. It may make two changes, but these are so small that they
+// fit the space of one.
 func (d *Dispatcher) finish(kind changeKind, ref QueueRef, j job) {
 	d.change(queueChange{kind: kind, ref: ref})
 	if j.state != 0 {
@@ -148,9 +159,6 @@ func (d *Dispatcher) finish(kind changeKind, ref QueueRef, j job) {
 	if !d.orders(j.key) {
 		return
 	}
-	if l := d.state.findLane(ref.Stream); l != nil {
-		d.awaitScan(l, j.key)
-	}
 	if next, freed := d.keys.leave(ref, j.key); freed {
 		if j := d.state.job(next); j.state == jobWaiting {
 			d.schedule(next, j, j.atMs)
@@ -158,6 +166,9 @@ func (d *Dispatcher) finish(kind changeKind, ref QueueRef, j job) {
 				d.overtake(j.key)
 			}
 		}
+	}
+	if l := d.state.findLane(ref.Stream); l != nil {
+		d.recallNext(l, j.key)
 	}
 }
 
@@ -172,9 +183,6 @@ func (d *Dispatcher) joinKey(ref QueueRef, key uint64) (first bool) {
 // known to be foreign.
 func (d *Dispatcher) Drop(ref QueueRef) (gone bool) {
 	e, l := d.engine(), d.state.lane(ref.Stream)
-	if d.dropSpentBacklog(l, ref) {
-		return true
-	}
 	to := l.skipForeign(e.SkipGaps(ref.Stream, max(ref.Offset, e.floorOf(ref.Stream))))
 	if to == ref.Offset {
 		return false
@@ -245,11 +253,8 @@ func (d *Dispatcher) Offer(ref QueueRef, m *record.Record, dueMs, nowMs, untilMs
 	} else {
 		d.endFairTurn(ref)
 	}
-	switch {
-	case from == SourceDelayed || from == SourceBlocked:
+	if from == SourceDelayed || from == SourceBlocked {
 		d.recalled(l, from, ref.Offset, c.key)
-	case blocked:
-		d.endLine(ref, c.key)
 	}
 	return Receipt{d.state.ID, ref, uint32(c.n)}, c.kind == changeLease
 }

@@ -23,7 +23,7 @@ func jobKey(m *record.Record) uint64 {
 type keyLines struct {
 	first   map[uint64]QueueRef
 	links   map[QueueRef]keyLink // most keys have one job, and that has none
-	behind  map[uint64]int32     // jobs that are not first, of the keys that have any
+	behind  map[laneKey]int32    // jobs that are not first, where there are any
 	blocked int                  // all of those
 	grown   bool                 // there were many keys, and a map never shrinks
 }
@@ -34,7 +34,7 @@ type keyLink struct{ before, after QueueRef }
 func (k *keyLines) join(ref QueueRef, key uint64) (first bool) {
 	if k.first == nil {
 		k.first, k.links = map[uint64]QueueRef{}, map[QueueRef]keyLink{}
-		k.behind = map[uint64]int32{}
+		k.behind = map[laneKey]int32{}
 	}
 	k.grown = k.grown || len(k.first)+k.blocked > queueJobsFew
 	head, held := k.first[key]
@@ -48,13 +48,22 @@ func (k *keyLines) join(ref QueueRef, key uint64) (first bool) {
 	}
 	k.connect(last, ref)
 	k.connect(ref, head)
-	k.behind[key]++
-	k.blocked++
+	k.countBehind(ref, key, 1)
 	return false
 }
 
-// length is how many jobs a key has, provided that it has any.
-func (k *keyLines) length(key uint64) int { return int(k.behind[key]) + 1 }
+func (k *keyLines) countBehind(ref QueueRef, key uint64, jobs int32) {
+	at := laneKey{ref.Stream, key}
+	k.blocked += int(jobs)
+	if k.behind[at] += jobs; k.behind[at] == 0 {
+		delete(k.behind, at)
+	}
+}
+
+func (k *keyLines) hasJob(at laneKey) bool {
+	head, held := k.first[at.key]
+	return held && (head.Stream == at.stream || k.behind[at] > 0)
+}
 
 func (k *keyLines) connect(a, b QueueRef) {
 	k.links[a] = keyLink{k.links[a].before, b}
@@ -74,14 +83,14 @@ func (k *keyLines) leave(ref QueueRef, key uint64) (next QueueRef, freed bool) {
 	delete(k.links, ref)
 	if link.before == link.after {
 		delete(k.links, link.after)
-		delete(k.behind, key)
 	} else {
-		k.behind[key]--
 		k.connect(link.before, link.after)
 	}
-	k.blocked--
 	if freed = k.first[key] == ref; freed {
 		k.first[key] = link.after
+		k.countBehind(link.after, key, -1)
+	} else {
+		k.countBehind(ref, key, -1)
 	}
 	return link.after, freed
 }
@@ -112,6 +121,8 @@ func (d *Dispatcher) overtake(key uint64) {
 		k.leave(best, key)
 		k.join(best, key) // in a ring, the last is just before the first
 		k.first[key] = best
+		k.countBehind(best, key, -1)
+		k.countBehind(head, key, 1)
 		d.schedule(head, delayed, heldMs)
 		d.schedule(best, bestJob, bestJob.atMs)
 	}

@@ -13,28 +13,33 @@ func (s *QueueState) jobCount() int {
 }
 
 // entries counts the jobs, and what stands in for them.
-func (s *QueueState) entries() int { return s.jobCount() + s.blocks + len(s.backlogs.ranges) }
+func (s *QueueState) entries() int { return s.jobCount() + s.blocks + s.backlogs.count }
 
 // jobBytes counts some jobs twice, for the nodes that a dispatcher has changed and does not share yet.
 func (s *QueueState) jobBytes(ordered bool) int64 {
 	n := int64(s.jobCount() + s.blocks)
 	size := (n+min(n, queueUnsharedMax))*queueJobBytes + int64(s.counts[jobExhausted])*queueReasonBytes
-	size += int64(len(s.backlogs.ranges)) * queueBacklogBytes
+	size += int64(s.backlogs.count) * queueBacklogBytes
 	if ordered {
 		size += int64(s.jobCount()) * queueKeyBytes
 	}
 	return size
 }
 
-// charge brings the group's part of JobBytes up to date, including the changes in flight.
+// charge brings the group's part of JobBytes and TrailBytes up to date, including the changes in flight.
 func (q *Queue) charge() {
-	s := &q.state
-	if q.dispatcher != nil {
-		s = &q.dispatcher.state
+	e, s, use := q.host.owner.engine, &q.state, trailUse{}
+	if d := q.dispatcher; d != nil {
+		s, use = &d.state, d.trailUse
 	}
 	size := s.jobBytes(s.Settings.Ordered)
-	q.host.owner.engine.jobBytes.Add(size - q.charged)
+	e.jobBytes.Add(size - q.charged)
 	q.charged = size
+	if use != q.trailUse {
+		e.trails.Add(use.trails - q.trailUse.trails)
+		e.trailStepBytes.Add(use.stepBytes - q.trailUse.stepBytes)
+		q.trailUse = use
+	}
 }
 
 // overMemoryShare reports whether the group may add no jobs, because all groups together have too many.

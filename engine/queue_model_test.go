@@ -275,7 +275,7 @@ func (m *queueModel) countChanges(d *Dispatcher, from int) {
 	}
 }
 
-// checkBacklogs demands that each blocked message can be found again.
+// checkBacklogs demands that each blocked message can be found again, and that no trail is left over.
 func (m *queueModel) checkBacklogs(d *Dispatcher) {
 	for _, line := range m.ahead.messages {
 		l := d.state.findLane(line.ref.Stream)
@@ -286,6 +286,19 @@ func (m *queueModel) checkBacklogs(d *Dispatcher) {
 			m.t.Fatalf("at %d %+v is outside its key's backlog %v", m.now, line, r)
 		}
 	}
+	var use trailUse
+	for stream, s := range d.scans {
+		for key, t := range s.trails {
+			use = trailUse{use.trails + 1, use.stepBytes + int64(cap(t.steps))}
+			l := d.state.findLane(stream)
+			if _, ok := d.state.backlog(l, key); !ok || (!t.empty() && d.isFree(l, key)) {
+				m.t.Fatalf("at %d nobody will follow the trail %+v", m.now, *t)
+			}
+		}
+	}
+	if use != d.trailUse {
+		m.t.Fatalf("trails take %+v, and count for %+v", use, d.trailUse)
+	}
 }
 
 func (m *queueModel) take() {
@@ -295,6 +308,10 @@ func (m *queueModel) take() {
 		defer m.countChanges(d, len(d.body))
 		defer m.checkBacklogs(d)
 		for ref, from, ok := d.Next(m.now); ok; ref, from, ok = d.Next(m.now) {
+			if from == SourceSpent {
+				d.EndBacklog(ref)
+				continue
+			}
 			if d.Drop(ref) {
 				continue
 			}

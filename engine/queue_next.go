@@ -6,7 +6,7 @@ import (
 )
 
 // Next is the message to look at next, in the order of the group's Dispatch. The caller goes on with Drop, Skip, Pass
-// or Offer.
+// or Offer, unless the source is SourceSpent.
 func (d *Dispatcher) Next(nowMs uint64) (ref QueueRef, from Source, ok bool) {
 	if d.Stopped() {
 		return ref, from, false
@@ -14,9 +14,19 @@ func (d *Dispatcher) Next(nowMs uint64) (ref QueueRef, from Source, ok bool) {
 	if d.state.Settings.Dispatch != DispatchBatched {
 		return d.nextByLane(nowMs)
 	}
+	if d.looksBeforeJobs > 0 {
+		if ref, from, ok := d.nextWithoutJob(nowMs); ok {
+			return ref, from, true
+		}
+		d.looksBeforeJobs = 0
+	}
 	if ref, ok := d.due(nowMs); ok {
 		return ref, SourceJobs, true
 	}
+	return d.nextWithoutJob(nowMs)
+}
+
+func (d *Dispatcher) nextWithoutJob(nowMs uint64) (ref QueueRef, from Source, ok bool) {
 	t := d.openTopic()
 	if t == nil {
 		return ref, from, false
@@ -25,7 +35,7 @@ func (d *Dispatcher) Next(nowMs uint64) (ref QueueRef, from Source, ok bool) {
 		return ref, SourceDelayed, true
 	}
 	open := d.Limit() == ""
-	if !open && len(d.state.backlogs.ranges) == 0 {
+	if !open && d.state.backlogs.count == 0 {
 		return ref, from, false
 	}
 	for l := range d.turn.lanes(&d.state) {
@@ -90,6 +100,9 @@ func (r *rotation) lanes(s *QueueState) func(yield func(*lane) bool) {
 
 // looked counts a look at a message towards the turns.
 func (d *Dispatcher) looked(ref QueueRef, from Source) {
+	if from != SourceJobs {
+		d.looksBeforeJobs = max(d.looksBeforeJobs-1, 0)
+	}
 	switch from {
 	case SourceDelayed:
 		d.delayedTurn.looks++
@@ -134,9 +147,9 @@ func (d *Dispatcher) dueDelayed(nowMs uint64) (ref QueueRef, ok bool) {
 // key nor a long search for one holds up the others.
 func (d *Dispatcher) unseenIn(l *lane, t *Topic, open bool) (ref QueueRef, from Source, ok bool) {
 	hasNew := open && d.hasNew(l, t)
-	if l.backlogs > 0 && d.mayRecall() && !(hasNew && d.scansOf(l.stream).looks/QueueRunMax%2 == 1) {
-		if offset, ok := d.nextBlocked(l); ok {
-			return QueueRef{l.stream, offset}, SourceBlocked, true
+	if l.blocked.messages > 0 && d.mayRecall() && !(hasNew && d.scansOf(l.stream).looks/QueueRunMax%2 == 1) {
+		if offset, from, ok := d.nextBlocked(l); ok {
+			return QueueRef{l.stream, offset}, from, true
 		}
 	}
 	return QueueRef{l.stream, l.next}, SourceCursor, hasNew
@@ -202,9 +215,16 @@ func (d *Dispatcher) nextByLane(nowMs uint64) (ref QueueRef, from Source, ok boo
 }
 
 func (d *Dispatcher) readyIn(l *lane, t *Topic, open bool, nowMs uint64) (ref QueueRef, from Source, ok bool) {
-	if offset, ok := d.dueIn(l, nowMs); ok {
-		return QueueRef{l.stream, offset}, SourceJobs, true
+	offset, due := d.dueIn(l, nowMs)
+	if !due || d.looksBeforeJobs > 0 {
+		if ref, from, ok := d.withoutJobIn(l, t, open, nowMs); ok {
+			return ref, from, true
+		}
 	}
+	return QueueRef{l.stream, offset}, SourceJobs, due
+}
+
+func (d *Dispatcher) withoutJobIn(l *lane, t *Topic, open bool, nowMs uint64) (ref QueueRef, from Source, ok bool) {
 	if l.delayed.messages > 0 && d.mayRecall() {
 		if offset, ok := d.nextDelayed(l, nowMs); ok {
 			return QueueRef{l.stream, offset}, SourceDelayed, true

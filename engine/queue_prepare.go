@@ -1,5 +1,10 @@
 package engine
 
+import (
+	"maps"
+	"slices"
+)
+
 // jobWalk visits the jobs of one state, a few in each call of Prepare.
 type jobWalk struct {
 	table  func(*lane) *jobTable
@@ -31,7 +36,11 @@ func (q *Queue) Dispatcher() *Dispatcher {
 		d.enqueue(ref, j, j.atMs)
 	})
 	d.scheduleBlocksByDate()
-	d.unlisted = d.state.backlogs.sortedKeys()
+	for l := range d.state.allLanes {
+		for _, key := range slices.Sorted(maps.Keys(d.state.backlogs.ranges[l.stream])) {
+			d.unlisted = append(d.unlisted, laneKey{l.stream, key})
+		}
+	}
 	q.dispatcher = d
 	return d
 }
@@ -89,14 +98,6 @@ func (d *Dispatcher) Prepared() bool { return len(d.walks)+len(d.unlisted) == 0 
 
 // Prepare looks at up to so many jobs, and returns how many of these steps it has not needed.
 func (d *Dispatcher) Prepare(steps int) (left int) {
-	for ; steps > 0 && len(d.unlisted) > 0; steps-- {
-		d.awaitScan(d.state.findLane(d.unlisted[0].stream), d.unlisted[0].key)
-		d.work(1)
-		d.unlisted = d.unlisted[1:]
-	}
-	if len(d.unlisted) == 0 {
-		d.unlisted = nil
-	}
 	var some [queueNodeSize]job // a visit may change the table
 	for s := &d.state; steps > 0 && len(d.walks) > 0; {
 		w, n := &d.walks[0], 0
@@ -121,6 +122,14 @@ func (d *Dispatcher) Prepare(steps int) (left int) {
 		}
 		steps -= max(n, 1)
 		d.work(max(n, 1))
+	}
+	for ; steps > 0 && len(d.unlisted) > 0; steps-- { // only now is it known which keys are free
+		d.awaitScan(d.state.findLane(d.unlisted[0].stream), d.unlisted[0].key)
+		d.work(1)
+		d.unlisted = d.unlisted[1:]
+	}
+	if len(d.unlisted) == 0 {
+		d.unlisted = nil
 	}
 	d.share()
 	return steps

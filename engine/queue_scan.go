@@ -13,9 +13,10 @@ type laneScans struct {
 	delayed delayedScan
 	blocked blockedScan
 
-	waiting []uint64        // keys whose last job may have ended, oldest first
-	listed  map[uint64]bool // the same keys
-	looks   int             // at blocked and new messages, which take turns
+	trails  map[uint64]*trail // by key
+	waiting []uint64          // keys that are free and have no trail to follow, oldest first
+	listed  map[uint64]bool   // the same keys
+	looks   int               // at blocked and new messages, which take turns
 }
 
 // delayedScan goes round the blocks that are due, by their offsets and not by their times. So the later the workers
@@ -25,14 +26,20 @@ type delayedScan struct {
 	restMs uint64 // when the first is due of those that it has left in the block
 }
 
-// blockedScan searches the backlog of one key. It serves the other keys that it meets too, or a thousand keys would
-// read their partition a thousand times.
+// blockedScan searches the backlog of one key, until that key's trail is full. It serves the other keys that it meets
+// too, or a thousand keys would read their partition a thousand times.
+//
+// The next key in line may need just a little more on either side. So a scan goes at least twice as far as to its key's
+// first message. And if it meets keys whose trails have run out shortly before its start, it runs once more from there.
 type blockedScan struct {
 	running  bool
+	number   uint32 // among those of the partition
 	key      uint64
 	from, at uint64
-	wanted   int             // jobs of the key, after which other keys get their turn
-	skipped  map[uint64]bool // keys of which it has left a message, and so must leave the later ones
+	until    uint64 // how far it goes at least; 0 before it has found a message of its key
+	wanted   int    // further jobs of the key, after which other keys get their turn
+	again    uint64 // where a second run is to begin, if this is below from
+	second   bool
 }
 
 func (d *Dispatcher) scansOf(stream record.Stream) *laneScans {
@@ -117,7 +124,7 @@ func (d *Dispatcher) advanceDelayed(l *lane, next uint64) {
 
 // awaitScan lines a key up for a search of its backlog, if no job is in front of that.
 func (d *Dispatcher) awaitScan(l *lane, key uint64) {
-	if r, ok := d.state.backlog(l, key); !ok || !d.isFree(l, r) {
+	if _, ok := d.state.backlog(l, key); !ok || !d.isFree(l, key) {
 		return
 	}
 	s := d.scansOf(l.stream)
@@ -130,32 +137,41 @@ func (d *Dispatcher) awaitScan(l *lane, key uint64) {
 	d.idle.remove(l.stream.Partition)
 }
 
-// isFree reports that a key's backlog waits for no job.
-func (d *Dispatcher) isFree(l *lane, backlog Range) bool {
-	return !d.state.Settings.Ordered || l.jobs.get(backlog.First-1).state == 0
+// isFree reports that a key's messages in a partition wait for no job there.
+func (d *Dispatcher) isFree(l *lane, key uint64) bool {
+	return !d.orders(key) || !d.keys.hasJob(laneKey{l.stream, key})
 }
 
-// nextBlocked returns a deferred message whose key may be free. If a backlog has none left, it returns the finished
-// message in front of that, for which Drop removes the backlog.
-func (d *Dispatcher) nextBlocked(l *lane) (offset uint64, ok bool) {
-	if l.backlogs == 0 || d.scans[l.stream] == nil || d.passesOver(l, SourceBlocked) {
-		return 0, false
-	}
+// nextBlocked returns a deferred message whose key may be free, or SourceSpent.
+func (d *Dispatcher) nextBlocked(l *lane) (offset uint64, from Source, ok bool) {
 	scans := d.scans[l.stream]
-	for s := &scans.blocked; s.running || d.beginBlockedScan(l, scans); s.running = false {
+	if scans == nil || d.passesOver(l, SourceBlocked) {
+		return 0, from, false
+	}
+	for s := &scans.blocked; s.running || d.beginBlockedScan(l, scans); {
 		r, exists := d.state.backlog(l, s.key)
 		switch offset := l.blocked.next(s.at); {
-		case !exists:
-		case offset < r.Next && s.wanted > 0:
-			return offset, true
-		case offset < r.Next:
+		case offset < d.blockedScanEnd(l):
+			return offset, SourceBlocked, true
+		case exists && s.until == 0 && d.isFree(l, s.key):
+			return r.First, SourceSpent, true
+		case s.again < s.from && !s.second:
+			s.from, s.at, s.until = s.again, s.again, s.at
+			s.number, s.wanted, s.second = s.number+1, 0, true
+		default:
+			s.running = false
 			d.awaitScan(l, s.key)
-		case d.isFree(l, r) && !s.skipped[s.key]:
-			s.at = r.Next
-			return r.First - 1, true
 		}
 	}
-	return 0, false
+	return 0, from, false
+}
+
+func (d *Dispatcher) blockedScanEnd(l *lane) uint64 {
+	s := &d.scans[l.stream].blocked
+	if r, ok := d.state.backlog(l, s.key); ok && s.wanted > 0 {
+		return max(s.until, r.Next)
+	}
+	return s.until
 }
 
 func (d *Dispatcher) beginBlockedScan(l *lane, s *laneScans) bool {
@@ -163,63 +179,56 @@ func (d *Dispatcher) beginBlockedScan(l *lane, s *laneScans) bool {
 		key := s.waiting[0]
 		s.waiting = s.waiting[1:]
 		delete(s.listed, key)
-		if r, ok := d.state.backlog(l, key); ok && d.isFree(l, r) {
-			s.blocked = blockedScan{running: true, key: key, from: r.First, at: r.First, wanted: d.lineShare()}
+		if r, ok := d.state.backlog(l, key); ok && d.isFree(l, key) {
+			from := s.trails[key].end(r)
+			s.blocked = blockedScan{
+				running: true, number: s.blocked.number + 1, key: key, from: from, at: from, wanted: QueueRunMax,
+				again: from,
+			}
 			return true
 		}
 	}
-	s.blocked = blockedScan{}
 	s.waiting, s.listed = nil, nil
 	return false
 }
 
-// dropSpentBacklog removes the backlog for which nextBlocked has returned ref, if it has.
-func (d *Dispatcher) dropSpentBacklog(l *lane, ref QueueRef) bool {
-	if l.backlogs == 0 || d.scans[l.stream] == nil {
-		return false
-	}
-	s := &d.scans[l.stream].blocked
-	r, ok := d.state.backlog(l, s.key)
-	if !s.running || !ok || s.skipped[s.key] || s.at < r.Next || ref.Offset != r.First-1 {
-		return false
-	}
-	s.running = false
-	d.changeBacklog(l.stream, s.key, Range{})
-	return true
+// EndBacklog follows a Next that has returned SourceSpent.
+func (d *Dispatcher) EndBacklog(ref QueueRef) {
+	d.work(1)
+	d.changeBacklog(ref.Stream, d.scans[ref.Stream].blocked.key, Range{})
 }
 
-// lineShare is how many jobs a scan gives a key. All keys together get a quarter of the memory for jobs.
-func (d *Dispatcher) lineShare() int {
-	jobs := d.engine().config.JobBytesMax / 4 / (queueJobBytes + queueKeyBytes)
-	return int(min(max(jobs/int64(max(len(d.state.backlogs.ranges), 1)), 1), queueLineShareMax))
+// reaches reports that the scan has missed no message of a key between the end of its trail and here.
+func (s *blockedScan) reaches(t *trail, backlog Range) bool {
+	return t.end(backlog) >= s.from && (t == nil || t.leftBy != s.number)
 }
 
-// staysBlocked reports whether the running scan leaves a message where it is.
+// staysBlocked reports whether the running scan gives a message no job.
 func (d *Dispatcher) staysBlocked(l *lane, offset, key uint64) bool {
-	s := &d.scans[l.stream].blocked
 	r, ok := d.state.backlog(l, key)
-	switch {
-	case !ok || !r.has(offset): // a repair has lost its backlog, so no other scan comes for it
+	if !ok || !r.has(offset) { // a repair has lost its backlog, so no other scan comes for it
 		return false
-	case r.First < s.from || s.skipped[key]:
-		return true
 	}
-	return !d.isFree(l, r) && (d.keys.length(key) >= d.lineShare() || d.Limit() != "")
+	return !d.isFree(l, key) || !d.scans[l.stream].blocked.reaches(d.trailOf(l, key), r)
 }
 
 func (d *Dispatcher) passBlocked(l *lane, offset uint64, messages iter.Seq[QueueMessage]) (next uint64) {
 	s, rest := &d.scans[l.stream].blocked, l.blocked.block(offset)
 	next = offset
 	for m := range messages {
-		if rest.has(next) && !d.leaveBlocked(l, next, jobKey(m.Record)) {
-			if next == offset && !d.orders(jobKey(m.Record)) { // it waits only for its time
-				d.deferDelayed(l, QueueRef{l.stream, offset}, 1, m.DueMs)
-				next++
+		if rest.has(next) {
+			key := jobKey(m.Record)
+			if !d.staysBlocked(l, next, key) {
+				if next == offset && !d.orders(key) { // it waits only for its time
+					d.deferDelayed(l, QueueRef{l.stream, offset}, 1, m.DueMs)
+					next++
+				}
+				break
 			}
-			break
+			d.leaveBlocked(l, next, key, m.DueMs)
 		}
 		next++
-		if rest.mask>>(next-rest.first) == 0 || s.wanted == 0 {
+		if rest.mask>>(next-rest.first) == 0 {
 			break
 		}
 	}
@@ -227,20 +236,32 @@ func (d *Dispatcher) passBlocked(l *lane, offset uint64, messages iter.Seq[Queue
 	return next
 }
 
-// leaveBlocked is staysBlocked, and notes the result.
-func (d *Dispatcher) leaveBlocked(l *lane, offset, key uint64) bool {
-	if !d.staysBlocked(l, offset, key) {
-		return false
+// leaveBlocked puts a message that staysBlocked on its key's trail, if it is the next there.
+func (d *Dispatcher) leaveBlocked(l *lane, offset, key, dueMs uint64) {
+	s, t := &d.scans[l.stream].blocked, d.trailOf(l, key)
+	r, _ := d.state.backlog(l, key)
+	end := t.end(r)
+	switch {
+	case offset < end:
+	case !s.reaches(t, r):
+		if t.empty() && end < s.again && s.from-end <= offset-s.from {
+			s.again = end
+		}
+	case d.extendTrail(l, key, offset, dueMs):
+		s.found(key, offset)
+	default:
+		t.leftBy = s.number
+		s.found(key, offset)
+		if key == s.key {
+			s.wanted = 0
+		}
 	}
-	s := &d.scans[l.stream].blocked
-	if s.skipped == nil {
-		s.skipped = map[uint64]bool{}
+}
+
+func (s *blockedScan) found(key, offset uint64) {
+	if key == s.key && s.until == 0 {
+		s.until = offset + max(offset-s.from, QueueRunMax)
 	}
-	s.skipped[key] = true
-	if key == s.key {
-		s.wanted = 0
-	}
-	return true
 }
 
 // recalled moves a scan past a message that has just got its job.
@@ -251,6 +272,7 @@ func (d *Dispatcher) recalled(l *lane, from Source, offset, key uint64) {
 	}
 	s := &d.scans[l.stream].blocked
 	s.at = offset + 1
+	s.found(key, offset)
 	if key == s.key {
 		s.wanted--
 	}
@@ -260,8 +282,7 @@ func (d *Dispatcher) recalled(l *lane, from Source, offset, key uint64) {
 func (d *Dispatcher) ScanEnd(ref QueueRef, from Source, nowMs uint64) uint64 {
 	l := d.state.findLane(ref.Stream)
 	if from == SourceBlocked {
-		r, _ := d.state.backlog(l, d.scans[l.stream].blocked.key)
-		return min(r.Next, l.next)
+		return min(d.blockedScanEnd(l), l.next)
 	}
 	end := blockEnd(ref.Offset)
 	for b := range l.delayed.blocks(end, end+queueScanAheadMax) {

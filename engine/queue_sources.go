@@ -18,6 +18,9 @@ const (
 	sourceCount
 )
 
+// SourceSpent stands in for a message when a scan has found a key's backlog empty. The caller goes on with EndBacklog.
+const SourceSpent = sourceCount
+
 // QueueSource is a source in one partition.
 type QueueSource struct {
 	Stream record.Stream

@@ -69,7 +69,6 @@ type lane struct {
 	jobs   jobTable
 
 	delayed, blocked deferredSet // those that wait for their time, and those that wait for their key
-	backlogs         int         // keys that have one in this lane
 
 	// passed are the offsets above the cursor that it will pass over, in order: messages that were cancelled, and
 	// letters that were redriven singly. Only those may have a job up there. Clones share it, so it is never changed.

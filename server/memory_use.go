@@ -43,7 +43,7 @@ var storedKinds = []memoryKind{
 	},
 	{
 		label: "jobs", noun: "delayed, blocked and leased jobs", advice: "let workers finish jobs, or cancel some",
-		bytes: func(s *Server) int64 { return s.store.engine.JobBytes() },
+		bytes: func(s *Server) int64 { return s.store.engine.JobBytes() + s.store.engine.TrailBytes() },
 	},
 	{
 		label: "queue_groups", noun: "queue groups", advice: "delete queue groups",

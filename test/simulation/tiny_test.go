@@ -37,10 +37,8 @@ var (
 	pipeRowsBytes int
 	//go:linkname queueWaitingKept ayder/engine.queueWaitingKept
 	queueWaitingKept int
-	//go:linkname queueLineKept ayder/engine.queueLineKept
-	queueLineKept int
-	//go:linkname queueLineShareMax ayder/engine.queueLineShareMax
-	queueLineShareMax int64
+	//go:linkname queueTrailStepsMax ayder/engine.queueTrailStepsMax
+	queueTrailStepsMax int
 	//go:linkname deferredBlockSize ayder/engine.deferredBlockSize
 	deferredBlockSize uint64
 )
@@ -66,10 +64,9 @@ func (w *world) shrinkLimits() {
 
 // shrinkQueues has the groups defer nearly all that waits, and find it again a few jobs at a time.
 func (w *world) shrinkQueues() {
-	queueWaitingKept, queueLineKept = pick(0, 0, 3), pick(1, 2)
-	queueLineShareMax = pick[int64](1, 2, 8)
-	w.note("a queue group keeps %d waiting jobs and %d of a key, a scan gives a key %d, and blocks have %d offsets",
-		queueWaitingKept, queueLineKept, queueLineShareMax, deferredBlockSize)
+	queueWaitingKept, queueTrailStepsMax = pick(0, 0, 3), pick(2, 4, 16)
+	w.note("a queue group keeps %d waiting jobs, a key's trail has %d bytes, and blocks have %d offsets",
+		queueWaitingKept, queueTrailStepsMax, deferredBlockSize)
 }
 
 // shrinkPipelines makes a small state large: its save takes many steps, and so do the rows of one window.
