@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"ayder/engine"
 )
@@ -38,7 +39,7 @@ func TestARetryAtALimitStrandsNoJobOfItsKey(t *testing.T) {
 		f.expect(200, "POST", fmt.Sprint("/broker/topics/t/produce-ndjson?envelope=1&partition=", partition),
 			lines.String())
 	}
-	full.Store(true) // so all but two jobs of each key are deferred
+	full.Store(true) // so all but the first job of each key are deferred
 	firsts := takeAll()
 	full.Store(false)
 	f.enqueueMany("", others)
@@ -62,5 +63,36 @@ func TestARetryAtALimitStrandsNoJobOfItsKey(t *testing.T) {
 	ack(takeAll())
 	if got := f.expect(200, "GET", queuePath, ""); got["waiting"] != 0.0 {
 		t.Errorf("takes find nothing, but the group is %v", got)
+	}
+}
+
+// A take ends where it has to wait for the disk, so one load must bring many blocks, however far apart they are.
+func TestScatteredDelayedJobsAreLoadedTogether(t *testing.T) {
+	const due, apart = 40, 400
+	f := newFixture(t, "auto", stopClock, func(o *settings) {
+		o.Loops = 1
+		o.Engine = engine.New(engine.Config{Shards: 1, JobBytesMax: 64 << 10})
+	})
+	f.queueFixture(1, "")
+	f.enqueueMany("delay_ms=3600000", 1000) // these are kept as jobs
+	for section := range 4 {
+		var lines strings.Builder
+		for i := range due / 4 {
+			fmt.Fprintf(&lines, `{"value":"%d","delay_ms":1000}`+"\n", section*due/4+i)
+			lines.WriteString(strings.Repeat(`{"value":"later","delay_ms":3600000}`+"\n", apart))
+		}
+		f.expect(200, "POST", "/broker/topics/t/produce-ndjson?envelope=1&partition=0", lines.String())
+	}
+	f.takeNow("")
+	f.log.Set(func(l *memLog) { l.Cold = true })
+	f.advance(2 * time.Second)
+	got := f.takeNow("limit=1000").Messages
+	for i, m := range got {
+		if m.Value != fmt.Sprint(i) {
+			t.Fatalf("job %d is %q", i, m.Value)
+		}
+	}
+	if len(got) != due {
+		t.Errorf("a take has %d of %d jobs", len(got), due)
 	}
 }

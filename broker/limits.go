@@ -35,6 +35,8 @@ const (
 const (
 	queueStepChanges   = 128       // leases that end, or changes of a take besides its leases, in one step
 	queueReadBytes     = 256 << 10 // of messages that a group reads ahead, and one more message
+	queueReadRanges    = 4         // blocks of delayed messages in such a read
+	queueLoadRanges    = 256       // likewise, from the disk
 	queueBufferBytes   = 1 << 10   // of a buffer for that, which is kept however little is read
 	queueValueBytesMax = 256 << 10 // a larger message is read ahead without its value
 	queueKeptBytesMax  = 256 << 20 // that all groups together keep of what they have read ahead

@@ -121,7 +121,8 @@ func (q *Queue) message(
 			q.loop.queues.countCopy(c.dueBytes)
 		}
 	case !c.loading:
-		err = q.readRows(ref, from, q.end(ref, from.Source, nowMs))
+		var ranges [queueReadRanges]engine.Range
+		err = q.readRows(ref, from, q.appendWanted(ranges[:0], ref, from.Source, len(ranges), nowMs))
 		m = c.find(from, ref.Offset)
 	}
 	switch {
@@ -133,16 +134,15 @@ func (q *Queue) message(
 	return nil, q.loop.broker.unreadable(ref, err)
 }
 
-// end is the offset behind the messages that are worth reading with ref.
-func (q *Queue) end(ref engine.QueueRef, from engine.Source, nowMs uint64) uint64 {
-	p := q.loop.engine.Partition(ref.Stream)
-	switch {
-	case p == nil:
-		return ref.Offset
-	case from == engine.SourceDelayed || from == engine.SourceBlocked:
-		return min(q.group.Dispatcher().ScanEnd(ref, from, nowMs), p.Next())
+// appendWanted appends up to n ranges of the messages that are worth reading with ref.
+func (q *Queue) appendWanted(
+	wanted []engine.Range, ref engine.QueueRef, from engine.Source, n int, nowMs uint64,
+) []engine.Range {
+	end := ref.Offset
+	if p := q.loop.engine.Partition(ref.Stream); p != nil {
+		end = p.Next()
 	}
-	return p.Next()
+	return q.group.Dispatcher().AppendAhead(wanted, ref, from, n, end, nowMs)
 }
 
 // unreadable says why a message was not found. Nil: it has just been removed, and the group will drop it.
@@ -174,14 +174,18 @@ func (q *Queue) startLoad(ref engine.QueueRef, from engine.QueueSource, nowMs ui
 	b, evicted := q.loop.broker, q.isEvicted(ref)
 	ahead := readAheadRows{at: ref}
 	var due map[engine.QueueRef]copiedRow
-	end, size := q.end(ref, from.Source, nowMs), q.sizeOfRead(true)
+	wanted, size := q.appendWanted(nil, ref, from.Source, queueLoadRanges, nowMs), q.sizeOfRead(true)
+	end := wanted[len(wanted)-1].Next
 	cost := q.loop.broker.ReadCost(ref.Stream, ref.Offset, end, end)
+	if len(wanted) > 1 { // a take ends at each load, and a block may have just one job that is due
+		size.enough = max(size.enough, size.spare)
+	}
 	if evicted { // the store's cache may not keep the rest until this partition's next turn
 		size.spare = min(size.spare, queueStoreReadBytes)
 		size.enough = max(size.enough, size.spare)
 	}
 	job := func(r Reader) error {
-		err := ahead.read(b.waitingOnce(r, evicted), end, size, true)
+		err := ahead.read(b.waitingOnce(r, evicted), wanted, size, true)
 		if evicted && len(ahead.rows) > 0 && ahead.rows[0].leftOut > 0 {
 			if ahead.rows[0], err = withValue(r, ref, ahead.rows[0]); ahead.rows[0].whole == nil {
 				ahead.rows = nil

@@ -8,7 +8,7 @@ import (
 	"ayder/internal/record"
 )
 
-// readAheadRows are messages that follow each other.
+// readAheadRows are messages that follow each other. A row without bytes stands for some that were left out.
 type readAheadRows struct {
 	at     engine.QueueRef // of the first
 	end    uint64          // the offset behind the last
@@ -24,6 +24,9 @@ func (a *readAheadRows) seek(offset uint64) *copiedRow {
 	for ; offset >= a.at.Offset && len(a.rows) > 0; a.rows = a.rows[1:] {
 		row, n := &a.rows[0], offset-a.at.Offset
 		if n < row.count {
+			if row.encoded == nil {
+				return nil
+			}
 			pos, _ := record.SkipRecords(row.encoded, n)
 			a.at.Offset = offset
 			row.encoded = row.encoded[pos:]
@@ -59,46 +62,73 @@ func (q *Queue) sizeOfRead(fromDisk bool) readAheadSize {
 	return size
 }
 
-// read copies a run of messages from a.at to before end, as far as they follow each other. If it may not block, it
-// overwrites the buffer.
-func (a *readAheadRows) read(r Reader, end uint64, size readAheadSize, block bool) error {
-	first := a.at.Offset
-	a.end, a.buffer = first, a.buffer[:0]
-	fits := func(n int) bool {
-		inRun := a.end-first < engine.QueueRunMax && a.bytes+n <= size.run
-		return a.end == first || inRun || a.bytes+n <= size.spare
+// read copies the wanted messages, of which the first is a.at, until one is missing. It changes wanted. If it may not
+// block, it overwrites the buffer.
+func (a *readAheadRows) read(r Reader, wanted []engine.Range, size readAheadSize, block bool) (err error) {
+	a.end, a.buffer = a.at.Offset, a.buffer[:0]
+	for more := true; more && err == nil && len(wanted) > 0; {
+		first := wanted[0]
+		more = false
+		_, err = r.Read(a.at.Stream, first.First, first.Next, block, func(sec record.Section) bool {
+			wanted, more = a.copySection(sec, wanted, size, block)
+			return more && wanted[0].First < first.Next
+		})
+		more = more && wanted[0] != first
 	}
-	_, err := r.Read(a.at.Stream, first, end, block, func(sec record.Section) bool {
-		if sec.Base > a.end {
-			return false
-		}
-		from, _ := record.SkipRecords(sec.Body, a.end-sec.Base)
-		rowFirst, to := a.end, from
-		for a.end < end {
-			n, ok := record.SkipRecords(sec.Body[to:], 1)
-			if !ok {
-				break
-			}
-			if n > queueValueBytesMax && a.end == first { // it is a row of its own, and the only one
-				row := copiedRow{encoded: sec.Body[to : to+n], count: 1, frameMs: sec.FrameMs}.own()
-				a.rows, a.bytes = append(a.rows, row), len(row.encoded)
-				a.end++
-				return false
-			}
-			if n > queueValueBytesMax || !fits(n) {
-				end = a.end
-				break
-			}
-			to += n
-			a.end++
-			a.bytes += n
-		}
-		if a.end > rowFirst {
-			a.rows = append(a.rows, copiedRow{a.keep(sec.Body[from:to], block), a.end - rowFirst, sec.FrameMs, 0, nil})
-		}
-		return a.end < end && a.bytes < size.enough && fits(record.RecordHeaderBytes)
-	})
 	return err
+}
+
+// copySection returns the messages that are still wanted, and whether to go on with them.
+func (a *readAheadRows) copySection(
+	sec record.Section, wanted []engine.Range, size readAheadSize, block bool,
+) (rest []engine.Range, more bool) {
+	offset, body, end := sec.Base, sec.Body, sec.Base+uint64(sec.Count)
+	for len(wanted) > 0 && offset <= wanted[0].First && wanted[0].First < end {
+		w := &wanted[0]
+		skipped, _ := record.SkipRecords(body, w.First-offset)
+		offset, body = min(w.Next, end), body[skipped:]
+		bytes, whole := a.copyRow(engine.Range{First: w.First, Next: offset}, body, sec.FrameMs, size, block)
+		if !whole {
+			return nil, false
+		}
+		if body, w.First = body[bytes:], offset; w.First == w.Next {
+			wanted = wanted[1:]
+		}
+	}
+	return wanted, len(wanted) > 0 && wanted[0].First >= offset && a.bytes < size.enough &&
+		a.fits(wanted[0].First, record.RecordHeaderBytes, size)
+}
+
+func (a *readAheadRows) fits(offset uint64, bytes int, size readAheadSize) bool {
+	inRun := offset-a.at.Offset < engine.QueueRunMax && a.bytes+bytes <= size.run
+	return offset == a.at.Offset || inRun || a.bytes+bytes <= size.spare
+}
+
+// copyRow copies as many as fit of the messages with which body begins.
+func (a *readAheadRows) copyRow(
+	r engine.Range, body []byte, frameMs uint64, size readAheadSize, block bool,
+) (bytes int, whole bool) {
+	next := r.First
+	for ; next < r.Next; next++ {
+		n, ok := record.SkipRecords(body[bytes:], 1)
+		if ok && n > queueValueBytesMax && next == a.at.Offset { // it is a row of its own, and the only one
+			row := copiedRow{encoded: body[:n], count: 1, frameMs: frameMs}.own()
+			a.rows, a.bytes, a.end = append(a.rows, row), len(row.encoded), next+1
+			return n, false
+		}
+		if !ok || n > queueValueBytesMax || !a.fits(next, n, size) {
+			break
+		}
+		bytes += n
+		a.bytes += n
+	}
+	if next > r.First {
+		if r.First > a.end {
+			a.rows = append(a.rows, copiedRow{count: r.First - a.end})
+		}
+		a.rows, a.end = append(a.rows, copiedRow{a.keep(body[:bytes], block), next - r.First, frameMs, 0, nil}), next
+	}
+	return bytes, next == r.Next
 }
 
 func (a *readAheadRows) keep(b []byte, alone bool) []byte {
@@ -147,11 +177,11 @@ func (q *Queue) recycleRows(a *readAheadRows) {
 }
 
 // readRows reads ahead from the log's memory.
-func (q *Queue) readRows(ref engine.QueueRef, from engine.QueueSource, end uint64) error {
+func (q *Queue) readRows(ref engine.QueueRef, from engine.QueueSource, wanted []engine.Range) error {
 	c := &q.messages
 	q.keepRows(from, nil)
 	size := readAheadSize{enough: queueReadBytes}
-	if end > ref.Offset+1 {
+	if len(wanted) > 1 || wanted[0].Next > ref.Offset+1 {
 		size = q.sizeOfRead(false)
 	}
 	a := c.unused
@@ -163,7 +193,7 @@ func (q *Queue) readRows(ref engine.QueueRef, from engine.QueueSource, end uint6
 		a = new(readAheadRows)
 	}
 	a.at = ref
-	err := a.read(&c.reader, end, size, false)
+	err := a.read(&c.reader, wanted, size, false)
 	q.loop.queues.countCopy(a.bytes)
 	if len(a.rows) == 0 {
 		q.recycleRows(a)
@@ -185,7 +215,7 @@ func (q *Queue) usedUpTo(from engine.QueueSource, next uint64) {
 func (q *Queue) following(d *engine.Dispatcher, from engine.QueueSource, nowMs uint64) iter.Seq[engine.QueueMessage] {
 	return func(yield func(engine.QueueMessage) bool) {
 		a, m := q.messages.ahead[from], &q.messages.message
-		for ref := a.at; len(a.rows) > 0; a.rows = a.rows[1:] {
+		for ref := a.at; len(a.rows) > 0 && a.rows[0].encoded != nil; a.rows = a.rows[1:] {
 			row := &a.rows[0]
 			section := record.Section{Type: record.SectionRecords, Body: row.encoded}
 			for it := section.Records(); it.Read(m); ref.Offset++ {

@@ -89,14 +89,12 @@ func (s *deferredSet) datedBy(dateMs, from, to uint64) iter.Seq[deferredBlock] {
 	}
 }
 
-// firstDue returns the first block from an offset on that the leader has to look at.
-func (s *deferredSet) firstDue(from, nowMs uint64) (b deferredBlock, ok bool) {
-	due := func(t *jobTable) bool { return t.dueMs(jobWaiting) <= nowMs }
-	s.table.walk(from/deferredBlockSize, due, func(j job) bool {
-		b, ok = blockOf(j), j.dueMs <= nowMs
-		return !ok
-	})
-	return b, ok
+// dueBy yields the whole blocks from an offset on that the leader has to look at by some time.
+func (s *deferredSet) dueBy(ms, from uint64) iter.Seq[deferredBlock] {
+	return func(yield func(deferredBlock) bool) {
+		due := func(t *jobTable) bool { return t.dueMs(jobWaiting) <= ms }
+		s.table.walk(from/deferredBlockSize, due, func(j job) bool { return j.dueMs > ms || yield(blockOf(j)) })
+	}
 }
 
 // next returns the first message from an offset on, or math.MaxUint64.

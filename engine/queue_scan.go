@@ -66,14 +66,13 @@ func (d *Dispatcher) nextDelayed(l *lane, nowMs uint64) (offset uint64, ok bool)
 		}
 		s.at = blockEnd(s.at) // the block stays due
 	}
-	b, ok := l.delayed.firstDue(max(s.at, floor), nowMs)
-	if !ok {
-		b, ok = l.delayed.firstDue(floor, nowMs)
+	for _, from := range [...]uint64{max(s.at, floor), floor} {
+		for b := range l.delayed.dueBy(nowMs, from) {
+			*s = delayedScan{at: b.first, restMs: heldMs}
+			return b.lowest(), true
+		}
 	}
-	if ok {
-		*s = delayedScan{at: b.first, restMs: heldMs}
-	}
-	return b.lowest(), ok
+	return 0, false
 }
 
 // delayedFloor is the first block that can be read now.
@@ -278,20 +277,23 @@ func (d *Dispatcher) recalled(l *lane, from Source, offset, key uint64) {
 	}
 }
 
-// ScanEnd is the offset up to which a scan is likely to go on from a message that Next has returned.
-func (d *Dispatcher) ScanEnd(ref QueueRef, from Source, nowMs uint64) uint64 {
+// AppendAhead appends up to n ranges of offsets, in order, at which the group is likely to look from a message on that
+// Next has returned. The first begins with that message, and none goes beyond end.
+func (d *Dispatcher) AppendAhead(ahead []Range, ref QueueRef, from Source, n int, end, nowMs uint64) []Range {
 	l := d.state.findLane(ref.Stream)
-	if from == SourceBlocked {
-		return min(d.blockedScanEnd(l), l.next)
-	}
-	end := blockEnd(ref.Offset)
-	for b := range l.delayed.blocks(end, end+queueScanAheadMax) {
-		if b.first > end+QueueRunMax {
-			break
+	switch from {
+	case SourceBlocked:
+		end = min(end, d.blockedScanEnd(l), l.next)
+	case SourceDelayed:
+		end = min(end, l.next)
+		ahead = append(ahead, Range{ref.Offset, min(blockEnd(ref.Offset), end)})
+		for b := range l.delayed.dueBy(nowMs+queueScanAheadMs, blockEnd(ref.Offset)) {
+			if n--; n == 0 || b.first >= end {
+				break
+			}
+			ahead = append(ahead, Range{b.first, min(blockEnd(b.first), end)})
 		}
-		if b.dueMs <= nowMs {
-			end = blockEnd(b.first)
-		}
+		return ahead
 	}
-	return min(end, l.next)
+	return append(ahead, Range{ref.Offset, end})
 }
