@@ -5,8 +5,10 @@ import (
 	"maps"
 	"strings"
 	"testing"
+	"time"
 
 	"ayder/engine"
+	"ayder/test/testkit"
 )
 
 // expectLimit checks each place that names the limit of the fixture's group.
@@ -66,6 +68,33 @@ func TestALimitThatHoldsJobsBackIsAProblem(t *testing.T) {
 			f.awaitProblems("queue_limit", nil)
 		})
 	}
+}
+
+func TestDeferredJobsAreAProblemOnlyIfTheLimitHoldsThemBack(t *testing.T) {
+	f := newFixture(t, "auto", stopClock, func(o *settings) {
+		o.Loops = 1
+		o.Engine = engine.New(engine.Config{Shards: 1, JobBytesMax: 1})
+	})
+	expectHeld := func(when string, want int) {
+		held, err := f.broker.HeldQueues()
+		testkit.Must(t, err)
+		if len(held) != want {
+			t.Errorf("%s, %d groups hold jobs back", when, len(held))
+		}
+	}
+	f.queueFixture(1, `,"ordered":true`)
+	f.enqueueMany("delay_ms=1000", 40)
+	f.enqueueMany("key=k", 5)
+	f.takeNow("limit=2")
+	for f.expect(200, "GET", queuePath, "")["limited"] == nil {
+		f.enqueue("", "slow")
+		f.takeOne("")
+	}
+	expectHeld("while jobs wait for their key", 0)
+	f.advance(2 * time.Second)
+	expectHeld("while jobs wait for a take", 0)
+	f.takeNow("limit=40")
+	expectHeld("when no more of them may be leased", 1)
 }
 
 func TestOnlyTokensThatReachAGroupSeeItsLimit(t *testing.T) {

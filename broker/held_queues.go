@@ -46,5 +46,5 @@ func (s *QueueStatus) holdsJobsBack() bool {
 	if s.Limit == engine.LimitInFlight { // with mostly leases, it would be reached anyway
 		return s.Waiting > 0 && s.DeadPending >= s.InFlight
 	}
-	return len(s.Unread) > 0 // the jobs that it knows still go out
+	return s.Unreached > 0 || (s.holdsDeferred && len(s.Unread) > 0) // the jobs that it knows still go out
 }

@@ -125,6 +125,8 @@ type QueueStatus struct {
 	queue   *engine.Queue
 	state   *engine.QueueState
 	backlog *backlogCache
+
+	holdsDeferred bool // see engine.Queue.HoldsDeferredBack
 }
 
 // Name is "topic/group", by which queue groups are sorted.
@@ -138,7 +140,7 @@ func (s *QueueStatus) capture(l *Loop) {
 		return
 	}
 	s.state, s.backlog = s.queue.Snapshot(), backlogCacheOf(s.queue)
-	s.Limit = s.queue.Limit()
+	s.Limit, s.holdsDeferred = s.queue.Limit(), s.queue.HoldsDeferredBack()
 	s.DeadLetterErr = l.deadLetterErr(s.queue)
 }
 

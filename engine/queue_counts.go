@@ -12,6 +12,7 @@ type QueueCounts struct {
 	Delayed     uint64
 	DeadPending uint64 // given up, and not yet in the dead-letter topic
 	DeadLetters uint64 // in that topic, and not given back
+	Unreached   uint64 // of the Unread, those that no take has reached
 
 	SinceMs uint64   // when the oldest waiting job became due; 0 if none is waiting
 	Unread  []Unread // at most one for each partition
@@ -49,6 +50,7 @@ func (s *QueueState) Counts(e *Engine, nowMs, leadMs uint64) QueueCounts {
 func (c *QueueCounts) addUnread(l *lane, kept Range, dateMs uint64) {
 	u := Unread{Backlog{l.stream, kept}, l, l.skipForeign(max(l.next, kept.First)), dateMs}
 	waiting := l.own(u.cursor, kept.Next)
+	c.Unreached += waiting
 	for _, set := range [...]*deferredSet{&l.delayed, &l.blocked} {
 		due := countIn(set.datedBy(dateMs, kept.First, math.MaxUint64))
 		waiting += due

@@ -70,6 +70,9 @@ func (d *Dispatcher) mayRecall() bool {
 	return d.jobsOverLimit < few || d.Limit() == ""
 }
 
+// HoldsDeferredBack reports that the group's limit keeps back deferred messages too. Only the leader knows.
+func (q *Queue) HoldsDeferredBack() bool { return q.dispatcher != nil && !q.dispatcher.mayRecall() }
+
 // countNewJob precedes the change that gives a message from the cursor or from a scan its job.
 func (d *Dispatcher) countNewJob(from Source) {
 	if from == SourceCursor || d.Limit() == "" {
