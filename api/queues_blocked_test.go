@@ -13,7 +13,8 @@ import (
 // At a limit, a search leaves a key's last message where it is, and may then lose its turn to another partition.
 // The retry of the job in front of that message must not pass for the end of the key's backlog.
 func TestARetryAtALimitStrandsNoJobOfItsKey(t *testing.T) {
-	const keys, each, others = 250, 4, 1100
+	const keys, each = 250, 4
+	const others = 1100
 	var full atomic.Bool
 	f := newFixture(t, "auto", func(o *settings) {
 		o.Loops = 1

@@ -82,7 +82,8 @@ func (a *readAheadRows) read(r Reader, wanted []engine.Range, size readAheadSize
 func (a *readAheadRows) copySection(
 	sec record.Section, wanted []engine.Range, size readAheadSize, block bool,
 ) (rest []engine.Range, more bool) {
-	offset, body, end := sec.Base, sec.Body, sec.Base+uint64(sec.Count)
+	offset, end := sec.Base, sec.Base+uint64(sec.Count)
+	body := sec.Body
 	for len(wanted) > 0 && offset <= wanted[0].First && wanted[0].First < end {
 		w := &wanted[0]
 		skipped, _ := record.SkipRecords(body, w.First-offset)
@@ -91,7 +92,8 @@ func (a *readAheadRows) copySection(
 		if !whole {
 			return nil, false
 		}
-		if body, w.First = body[bytes:], offset; w.First == w.Next {
+		body, w.First = body[bytes:], offset
+		if w.First == w.Next {
 			wanted = wanted[1:]
 		}
 	}
@@ -113,7 +115,8 @@ func (a *readAheadRows) copyRow(
 		n, ok := record.SkipRecords(body[bytes:], 1)
 		if ok && n > queueValueBytesMax && next == a.at.Offset { // it is a row of its own, and the only one
 			row := copiedRow{encoded: body[:n], count: 1, frameMs: frameMs}.own()
-			a.rows, a.bytes, a.end = append(a.rows, row), len(row.encoded), next+1
+			a.rows, a.bytes = append(a.rows, row), len(row.encoded)
+			a.end++
 			return n, false
 		}
 		if !ok || n > queueValueBytesMax || !a.fits(next, n, size) {

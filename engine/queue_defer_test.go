@@ -330,7 +330,8 @@ func (r *backlogRig) failAll() (jobs int) {
 }
 
 func TestDelayedJobsThatFailLeaveMemoryForSmallGroups(t *testing.T) {
-	const jobBytes, jobs, few = 1 << 20, 60_000, 100
+	const jobBytes = 1 << 20
+	const jobs, few = 60_000, 100
 	big := newBacklogRig(t, jobBytes, false)
 	small := big.backlogRig("small", 1, func(*QueueSettings) {})
 	dateMs := big.now + 1000

@@ -55,7 +55,8 @@ func (k *keyLines) join(ref QueueRef, key uint64) (first bool) {
 func (k *keyLines) countBehind(ref QueueRef, key uint64, jobs int32) {
 	at := laneKey{ref.Stream, key}
 	k.blocked += int(jobs)
-	if k.behind[at] += jobs; k.behind[at] == 0 {
+	k.behind[at] += jobs
+	if k.behind[at] == 0 {
 		delete(k.behind, at)
 	}
 }

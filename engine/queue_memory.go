@@ -28,7 +28,8 @@ func (s *QueueState) jobBytes(ordered bool) int64 {
 
 // charge brings the group's part of JobBytes and TrailBytes up to date, including the changes in flight.
 func (q *Queue) charge() {
-	e, s, use := q.host.owner.engine, &q.state, trailUse{}
+	e := q.host.owner.engine
+	s, use := &q.state, trailUse{}
 	if d := q.dispatcher; d != nil {
 		s, use = &d.state, d.trailUse
 	}

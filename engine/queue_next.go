@@ -118,7 +118,8 @@ func (d *Dispatcher) looked(ref QueueRef, from Source) {
 	if lane := d.state.laneIndex(ref.Stream); lane != d.fairLooks.lane {
 		d.fairLooks = rotation{lane: lane}
 	}
-	if d.fairLooks.looks++; d.fairLooks.looks >= QueueRunMax { // a burst of messages that wait must not keep the turn
+	d.fairLooks.looks++
+	if d.fairLooks.looks >= QueueRunMax { // a burst of messages that wait must not keep the turn
 		d.endFairTurn(ref)
 	}
 }

@@ -39,7 +39,7 @@ type blockedScan struct {
 	until    uint64 // how far it goes at least; 0 before it has found a message of its key
 	wanted   int    // further jobs of the key, after which other keys get their turn
 	again    uint64 // where a second run is to begin, if this is below from
-	second   bool
+	second   bool   // this is that run
 }
 
 func (d *Dispatcher) scansOf(stream record.Stream) *laneScans {
@@ -155,8 +155,9 @@ func (d *Dispatcher) nextBlocked(l *lane) (offset uint64, from Source, ok bool) 
 		case exists && s.until == 0 && d.isFree(l, s.key):
 			return r.First, SourceSpent, true
 		case s.again < s.from && !s.second:
-			s.from, s.at, s.until = s.again, s.again, s.at
-			s.number, s.wanted, s.second = s.number+1, 0, true
+			*s = blockedScan{
+				running: true, second: true, number: s.number + 1, key: s.key, from: s.again, at: s.again, until: s.at,
+			}
 		default:
 			s.running = false
 			d.awaitScan(l, s.key)
@@ -288,7 +289,8 @@ func (d *Dispatcher) AppendAhead(ahead []Range, ref QueueRef, from Source, n int
 		end = min(end, l.next)
 		ahead = append(ahead, Range{ref.Offset, min(blockEnd(ref.Offset), end)})
 		for b := range l.delayed.dueBy(nowMs+queueScanAheadMs, blockEnd(ref.Offset)) {
-			if n--; n == 0 || b.first >= end {
+			n--
+			if n == 0 || b.first >= end {
 				break
 			}
 			ahead = append(ahead, Range{b.first, min(blockEnd(b.first), end)})

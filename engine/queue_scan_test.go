@@ -16,7 +16,8 @@ func inOrder(s *QueueSettings) { s.Ordered, s.MaxInFlight = true, queueInFlightM
 
 // Each key has a job for each day, at its own time of day.
 func TestJobsOfManyKeysThatComeDueInAnyOrderCostLinearReads(t *testing.T) {
-	const days, dayMs, steps, bytesPerKey = 8, 1000, 100, 600 // as 50,000 keys in 256 MiB
+	const days, dayMs = 8, 1000
+	const steps, bytesPerKey = 100, 600 // as 50,000 keys in 256 MiB
 	for _, keys := range []uint64{1000, 4000} {
 		r := newBacklogRig(t, int64(keys)*bytesPerKey, true)
 		startMs := r.now + 1
@@ -99,7 +100,8 @@ func TestSearchesOfManyKeysCostLinearReads(t *testing.T) {
 
 // What a group keeps only to save reads must not bring the groups to their limit.
 func TestLongKeysInSeveralGroupsHoldUpNoOtherKey(t *testing.T) {
-	const groups, keys, each, jobBytes = 5, 30, 1000, jobBytesOf256MiB / 50
+	const groups, jobBytes = 5, jobBytesOf256MiB / 50
+	const keys, each = 30, 1000
 	w := newWorld(t, Config{JobBytesMax: jobBytes})
 	var rigs [groups]*backlogRig
 	var held [groups][]Receipt

@@ -93,7 +93,8 @@ func (d *Dispatcher) followTrail(t *trail) trailMark {
 	offsets, n := binary.Uvarint(t.steps[t.taken:])
 	ms, m := binary.Varint(t.steps[int(t.taken)+n:])
 	t.first = trailMark{t.first.offset + offsets, t.first.dateMs + uint64(ms)}
-	if t.taken += uint32(n + m); int(t.taken) == len(t.steps) {
+	t.taken += uint32(n + m)
+	if int(t.taken) == len(t.steps) {
 		d.setSteps(t, nil)
 	}
 	return t.first
@@ -146,7 +147,8 @@ func (d *Dispatcher) recallMarked(ref QueueRef, key, dateMs uint64) {
 	d.change(queueChange{kind: changeWait, ref: ref, to: dateMs, key: key})
 	d.joinKey(ref, key)
 	d.enqueue(ref, d.state.job(ref), dateMs)
-	if d.recalls++; d.recalls%QueueRunMax == 0 {
+	d.recalls++
+	if d.recalls%QueueRunMax == 0 {
 		d.looksBeforeJobs = QueueRunMax
 	}
 }
