@@ -51,7 +51,8 @@ func TestAGroupCountsAllThatItKeepsAfterAReadFromDisk(t *testing.T) {
 	p := f.create("t", 1).Partition(0)
 	for _, cold := range []bool{false, true} {
 		f.log.Set(func(l *brokertest.Log) { l.Cold = cold })
-		testkit.Must(t, <-f.append(p, strings.Repeat("x", 100_000)))
+		// For a single message, the group would give up its large buffer.
+		testkit.Must(t, <-f.append(p, strings.Repeat("x", 50_000), strings.Repeat("y", 50_000)))
 		taken := false
 		testkit.Eventually(t, "the job", func() bool {
 			testkit.Must(t, <-f.write(p.Stream(), func(l *Loop) (*record.Batch, error) {
@@ -59,7 +60,7 @@ func TestAGroupCountsAllThatItKeepsAfterAReadFromDisk(t *testing.T) {
 				if err != nil {
 					return nil, err
 				}
-				_, _ = q.Take(Take{Limit: 1, LeaseMs: 600_000}, func(*Delivery) { taken = true })
+				_, _ = q.Take(Take{Limit: 2, Bytes: 1 << 20, LeaseMs: 600_000}, func(*Delivery) { taken = true })
 				c := &q.messages
 				if kept := cap(c.unused.buffer); cold && taken && (kept < 100_000 || l.queues.readAheadBytes != kept) {
 					t.Errorf("%d bytes are counted, and the unused buffer has %d", l.queues.readAheadBytes, kept)
