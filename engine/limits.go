@@ -120,7 +120,7 @@ const (
 	queueTrailStepsMax    = 4 << 10  // and at most; a message takes from 2, and seldom more than 8
 	queueWaitingKept      = 16 << 10 // waiting jobs of one group, from which on it defers messages
 	queueDeferredBytesMax = 1 << 10  // a larger delayed message is deferred only if memory is short
-	queueScanAheadMs      = 100      // within which a block must be due to be read ahead
+	queueScanAheadMs      = 10       // within which a block must be due to be read ahead
 	QueueLookChangesMax   = 33       // changes that a look at one message can make, or at a run of them
 	QueuePassedPerStep    = 16       // messages that take as long to pass as one job takes to change
 	jobBytesDefault       = 2 << 30  // of all jobs together
