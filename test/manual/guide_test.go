@@ -113,7 +113,7 @@ var foreign = []string{
 }
 
 // removed are names of the last release that Upgrading tells its readers to give up.
-var removed = []string{"--atomic-commit-is-last", "ayder decompress"}
+var removed = []string{"--atomic-commit-is-last", "ayder decompress", "max_blocked"}
 
 // TestPagesNameWhatThereIs: the flags, variables, calls, members, error codes, metrics, files and targets that
 // sentences of the guide and the reference name do exist.
