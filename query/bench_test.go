@@ -107,7 +107,8 @@ func TestMessagesAllocateNothing(t *testing.T) {
 	messages := sampleStream()
 	for _, c := range benchmarks {
 		q := compiled(t, c.request)
-		r := &execution{evaluator: newEvaluator(q), limits: Limits{}}
+		r := new(execution)
+		r.evaluator = newEvaluator(q, r.takeRow)
 		r.fits = func() bool { return true }
 		r.result.Next = make(map[PartitionKey]uint64)
 		r.result.Fields = newFieldCounts(q.fields, q.filter, q.measures)

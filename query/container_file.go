@@ -21,7 +21,7 @@ func (r *execution) takeFile(m *Message) error {
 	r.count(m)
 	records, decoder, err := r.files.Split(m.Value)
 	if err != nil {
-		r.why = err
+		r.why, r.taken = err, 0
 		clear(r.values)
 		r.tally(m, skipped)
 		return nil

@@ -10,7 +10,8 @@ import (
 func matches(t *testing.T, filter, message string) bool {
 	t.Helper()
 	q := compiled(t, `"window":{"size_ms":1,"ts_field":"at"},"filter":[`+filter+`]`)
-	return newEvaluator(q).evaluate(&Message{Value: []byte(message)}) == matched
+	what, _ := newEvaluator(q, dropRow).evaluate(&Message{Value: []byte(message)})
+	return what == matched
 }
 
 func TestFilters(t *testing.T) {

@@ -24,6 +24,9 @@ type queryOperator struct {
 	scan    jsonscan.Scanner
 	closed  *closedRows // of a statement with groups
 
+	emit     func(Row)    // of the Push at hand
+	passPair func() error // gives a row of the join in front of it; may be nil
+
 	counted FieldCounts
 	watch   *InputWatch // in the JSON form; may be nil
 	dropped drop
@@ -45,7 +48,8 @@ func (q *Query) Operator() (Operator, error) {
 	if len(q.measures) > 0 {
 		q = q.withRules(new(rules))
 	}
-	o := &queryOperator{evaluator: newEvaluator(q)}
+	o := new(queryOperator)
+	o.evaluator = newEvaluator(q, o.takeRow)
 	o.counted = newFieldCounts(q.fields, q.filter, q.measures)
 	if len(q.measures) > 0 {
 		o.groups = newAggregation(q)
@@ -85,7 +89,7 @@ func (o *queryOperator) Shrink() {
 	if o.sql != nil {
 		o.shrinkSelect()
 	} else {
-		o.evaluator = newEvaluator(o.q)
+		o.evaluator = newEvaluator(o.q, o.takeRow)
 	}
 	o.row, o.key = nil, nil
 	o.worked = false
@@ -148,12 +152,11 @@ func (q *Query) clock() Clock {
 	if q.program != nil {
 		return q.program.Clock(0)
 	}
-	e := newEvaluator(q)
+	e := newEvaluator(q, dropRow)
 	return func(m *Message) (int64, bool) {
-		if e.decoder.Decode(m.Value, e.values) != nil {
+		if e.read(m) != nil {
 			return 0, false
 		}
-		e.resolve(m)
 		e.timeOf(m)
 		return e.time.ms, e.timed
 	}
@@ -235,7 +238,8 @@ func (o *queryOperator) Push(_ int, m *Message, emit func(Row)) error {
 		}
 		return nil
 	}
-	what := o.evaluate(m)
+	o.emit = emit
+	what, _ := o.evaluate(m) // its stages do not fail
 	o.counted.note(o.values, what == matched)
 	if o.watch.active() && what != skipped {
 		o.watch.seeMessage(0, o.values, shapeOfValues(o.values), what == matched, o.evaluator)
@@ -247,14 +251,8 @@ func (o *queryOperator) Push(_ int, m *Message, emit func(Row)) error {
 		return nil
 	case what == unmatched:
 		o.timeOf(m)
-	case o.groups == nil:
-		o.counts.Matched++
-		o.pass(m, emit)
-	case o.closed != nil && o.closed.leaders.exclude(o.groups, o.values, o.time.ms):
-		o.counts.Matched++
-	case o.groups.add(o.values, o.time.ms):
+	case o.dropped.late:
 		o.counts.Late++
-		o.dropped.late = true
 	default:
 		o.counts.Matched++
 	}
@@ -264,11 +262,26 @@ func (o *queryOperator) Push(_ int, m *Message, emit func(Row)) error {
 	return nil
 }
 
+// takeRow is the last stage.
+func (o *queryOperator) takeRow() error {
+	switch {
+	case o.groups == nil:
+		return o.pass(o.message, o.emit)
+	case o.closed != nil && o.closed.leaders.exclude(o.groups, o.values, o.time.ms):
+	case o.groups.add(o.values, o.time.ms):
+		o.dropped.late = true
+	}
+	return nil
+}
+
 // pass gives a match out as it is.
-func (o *queryOperator) pass(m *Message, emit func(Row)) {
-	if o.sql != nil {
+func (o *queryOperator) pass(m *Message, emit func(Row)) error {
+	switch {
+	case o.passPair != nil:
+		return o.passPair()
+	case o.sql != nil:
 		o.passSelect(m, emit)
-		return
+		return nil
 	}
 	o.row = o.appendRow(o.row[:0], rowBytesMax)
 	row := Row{TimeMs: m.TimeMs, JSON: o.row, TooLarge: len(o.row) > rowBytesMax}
@@ -279,6 +292,7 @@ func (o *queryOperator) pass(m *Message, emit func(Row)) {
 		row.TimeMs = uint64(o.time.ms)
 	}
 	emit(row)
+	return nil
 }
 
 // Advance implements Windowed.

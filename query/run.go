@@ -51,104 +51,6 @@ func (l *Limits) outputMax() int {
 // estimate.
 func (l *Limits) aggregatesMax() int { return min(l.outputMax(), math.MaxInt/4) * 4 }
 
-// evaluator judges messages by one query. It belongs to one goroutine.
-type evaluator struct {
-	q         *Query
-	decoder   Decoder
-	values    []Value
-	matcher   matcher
-	time      instant // of the message at hand
-	timed     bool    // there is such a time
-	timeValue *Value  // that it was read from, unless it is the log's
-	why       error   // the message at hand is skipped
-	topic     string  // of the message at hand
-
-	topicText []byte     // see setTopic
-	sql       *selectRow // nil in the JSON form
-}
-
-// verdict is what a message is to a query.
-type verdict uint8
-
-const (
-	skipped verdict = iota
-	unmatched
-	matched
-)
-
-func newEvaluator(q *Query) *evaluator {
-	e := &evaluator{q: q, decoder: q.format.NewDecoder(q.fields.paths), values: make([]Value, len(q.fields.paths))}
-	e.matcher.rules = q.rules
-	return e
-}
-
-// evaluate decodes and judges a message.
-func (e *evaluator) evaluate(m *Message) verdict {
-	if e.sql != nil {
-		return e.evaluateSelect(m)
-	}
-	if e.q.rules.deletes(m) {
-		clear(e.values)
-		return unmatched
-	}
-	if e.why = e.decoder.Decode(m.Value, e.values); e.why != nil {
-		clear(e.values)
-		return skipped
-	}
-	e.resolve(m)
-	e.matcher.message = m
-	if !e.matcher.all(e.q.filter, e.values) {
-		return unmatched
-	}
-	e.timeOf(m)
-	if !e.timed && !e.q.window.none() && len(e.q.measures) > 0 {
-		e.why = whyNoTime(e.values, e.q.window.tsField)
-		return skipped
-	}
-	return matched
-}
-
-// resolve completes the values that the decoder has found in m.
-func (e *evaluator) resolve(m *Message) {
-	e.topic, e.topicText = m.TopicName, e.q.fields.setTopic(e.values, m, e.topicText)
-	e.q.fields.resolve(e.values)
-}
-
-// timeOf finds a message's event time.
-func (e *evaluator) timeOf(m *Message) {
-	switch place := e.q.window.tsField; {
-	case e.sql != nil && e.sql.time != nil:
-		e.timeValue = e.sql.time()
-	case place >= 0:
-		e.timeValue = &e.values[place]
-	default:
-		e.time, e.timed = instant{ms: int64(m.TimeMs)}, m.TimeMs <= timeMsMax
-		return
-	}
-	e.time, e.timed = e.q.rules.eventTime(e.timeValue, e.q.window.dated())
-}
-
-// appendRow appends what is shown of the message at hand. most is where it stops being looked at: the row is then too
-// large.
-func (e *evaluator) appendRow(b []byte, most int) []byte {
-	if len(e.q.project) == 0 {
-		return e.q.fields.topic.appendWhole(b, e.decoder, e.topic, most)
-	}
-	from := len(b)
-	b = append(b, '{')
-	for i := range e.q.project {
-		if i > 0 {
-			b = append(b, ',')
-		}
-		b = append(b, e.q.project[i].label...)
-		b = e.values[e.q.project[i].place].AppendJSON(b)
-		if len(b)-from > most {
-			break
-		}
-	}
-	return append(b, '}')
-}
-
 // execution is a query under way.
 type execution struct {
 	*evaluator
@@ -156,9 +58,9 @@ type execution struct {
 	groups *aggregation // nil: nothing is measured
 	files  FileDecoder  // nil: a message is one record
 	result Result
-	show   func(*Message) (fits bool, err error) // adds the row of a match
-	fits   func() bool                           // reserves the memory that the run holds now
-	sized  int                                   // see outgrown
+	shows  bool        // the matches of the record at hand get rows
+	fits   func() bool // reserves the memory that the run holds now
+	sized  int         // see outgrown
 
 	partition PartitionKey // of the last message that was looked at
 	next      uint64       // offset behind it
@@ -169,9 +71,9 @@ type execution struct {
 // Run evaluates the query over messages, which it may read twice. An error is a *RequestError: the query cannot be
 // answered for these messages.
 func (q *Query) Run(l Limits, messages iter.Seq[*Message]) (*Result, error) {
-	r := &execution{evaluator: newEvaluator(q), limits: l.within(q)}
+	r := &execution{limits: l.within(q)}
+	r.evaluator = newEvaluator(q, r.takeRow)
 	r.files, _ = r.decoder.(FileDecoder)
-	r.show = r.addRow
 	r.fits = func() bool { return r.limits.fits(r.groupBytes(), 2*r.outputBytes()) }
 	r.result.Next = make(map[PartitionKey]uint64)
 	r.result.Fields = newFieldCounts(q.fields, q.filter, q.measures)
@@ -244,20 +146,40 @@ func (r *execution) take(m *Message) (more bool, err error) {
 
 // takeRecord adds a message, or one record of it, to the result, or names the limit that leaves no space for it.
 func (r *execution) takeRecord(m *Message, shown bool) (limit string, err error) {
-	what := r.evaluate(m)
-	if r.matcher.stopped {
+	r.shows = shown
+	what, err := r.evaluate(m)
+	stop, stopped := err.(limitReached)
+	switch {
+	case r.matcher.stopped:
 		return "time", nil
-	}
-	if what == matched && shown {
-		if fits, err := r.show(m); !fits {
-			return "output", err
-		}
+	case stop != "":
+		return string(stop), nil
+	case err != nil && !stopped:
+		return "output", err
 	}
 	r.tally(m, what)
-	if what == matched && r.groups != nil {
+	return "", nil
+}
+
+// limitReached is how a stage ends a run. It has the name that the result gives the limit.
+type limitReached string
+
+func (l limitReached) Error() string { return "the run has reached its limit of " + string(l) }
+
+// takeRow is the last stage of the JSON form.
+func (r *execution) takeRow() error {
+	if r.matcher.stopped {
+		return nil
+	}
+	if r.shows {
+		if err := r.addRow(r.message); err != nil {
+			return err
+		}
+	}
+	if r.groups != nil {
 		r.groups.add(r.values, r.time.ms)
 	}
-	return "", nil
+	return nil
 }
 
 // full returns which limit is reached, "" if none is.
@@ -328,7 +250,7 @@ func (r *execution) expired(m *Message) bool {
 }
 
 // addRow adds what is shown of the message at hand, unless the output gets too large by it.
-func (r *execution) addRow(m *Message) (fits bool, err error) {
+func (r *execution) addRow(m *Message) error {
 	most := r.limits.outputMax()
 	before := len(r.result.rows)
 	if before > 0 {
@@ -338,24 +260,23 @@ func (r *execution) addRow(m *Message) (fits bool, err error) {
 	size := len(r.result.rows) - before
 	switch {
 	case size > most:
-		return false, errRowTooLarge(m)
+		return errRowTooLarge(m)
 	case before > 0 && r.outputBytes() > most:
 		r.result.rows = r.result.rows[:before]
-		return false, nil
+		return limitReached("output")
 	}
 	r.result.rowCount++
-	return true, nil
+	return nil
 }
 
 // tally notes what a record was to the query.
 func (r *execution) tally(m *Message, what verdict) {
 	r.result.Fields.note(r.values, what == matched)
+	r.result.Matched += r.taken
 	switch what {
 	case skipped:
 		r.result.Skipped++
 		r.result.FirstSkipped.Note(m, r.why)
-	case matched:
-		r.result.Matched++
 	case unmatched:
 		if m.Tombstone {
 			r.result.Tombstones++

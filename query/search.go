@@ -81,7 +81,7 @@ func (r *SearchRequest) Compile(f Format) (*Search, error) {
 		return nil, err
 	}
 	q := &Query{format: f, fields: fields, filter: filter}
-	return &Search{newEvaluator(q), newFieldCounts(fields, filter, nil)}, nil
+	return &Search{newEvaluator(q, dropRow), newFieldCounts(fields, filter, nil)}, nil
 }
 
 // StopWhen has Matches ask now and then whether time is up.

@@ -137,7 +137,7 @@ type selectJoinOperator struct {
 	*joinOperator
 	rest    *queryOperator
 	side    uint8 // whose time its windows go by
-	missed  bool  // a pair of the message at hand was in a closed window
+	pair    *pair // at hand
 	loading bool  // the join's state is loaded, and that of rest follows
 
 	workBefore int // on pairs, before those of the message at hand
@@ -146,6 +146,7 @@ type selectJoinOperator struct {
 func newSelectJoinOperator(p *Program, rest *queryOperator) *selectJoinOperator {
 	o := &selectJoinOperator{joinOperator: newJoinOperator(p.join), rest: rest}
 	o.emit, o.proceeds = o.takePair, o.withinWork
+	rest.passPair = o.passPair
 	o.feed(rest.sql)
 	o.side, _ = p.sideOfTime(p.WindowTime)
 	return o
@@ -158,29 +159,27 @@ func (o *selectJoinOperator) takePair(p *pair) bool {
 	if o.probing && !o.withinWork() { // not after the row, or the joiner would take it as not made
 		return false
 	}
-	rest := o.rest
-	rest.worked = true
-	rest.sql.readPair(p)
-	switch what := rest.judgeRow(nil); {
-	case what == unmatched:
-	case what == skipped:
-		rest.sql.counts.noteUnusable(rest.sql.WindowTime)
-	case rest.groups != nil:
-		o.missed = rest.groups.add(rest.values, rest.time.ms) || o.missed
-	default:
-		var row Row
-		if len(p.key) > 0 {
-			o.key = appendJoinKey(o.key[:0], p.key)
-			row.Key = o.key
-		}
-		if !o.give(p, rest.render(rest.sql.output, row)) {
-			return false
-		}
+	o.rest.worked, o.pair = true, p
+	if o.rest.evaluatePair(p) != nil {
+		return false
 	}
 	if !o.probing { // time has made this row, not the message at hand
 		o.workBefore = o.work()
 	}
 	return true
+}
+
+// passPair gives a row of the pair at hand.
+func (o *selectJoinOperator) passPair() error {
+	var row Row
+	if len(o.pair.key) > 0 {
+		o.key = appendJoinKey(o.key[:0], o.pair.key)
+		row.Key = o.key
+	}
+	if !o.give(o.pair, o.rest.render(o.rest.sql.output, row)) {
+		return errPushedBytes
+	}
+	return nil
 }
 
 // pushedWorkMax bounds the work on the pairs of one message, for which other pipelines wait. It is not a time, so that
@@ -203,9 +202,9 @@ func (o *selectJoinOperator) withinWork() bool {
 
 // Push implements Operator.
 func (o *selectJoinOperator) Push(source int, m *Message, emit func(Row)) error {
-	o.workBefore, o.missed = o.work(), false
+	o.workBefore, o.rest.dropped = o.work(), drop{}
 	o.take(source, m, emit)
-	if o.missed && !o.lastDrop.late && o.lastDrop.why == nil {
+	if o.rest.dropped.late && !o.lastDrop.late && o.lastDrop.why == nil {
 		o.noteLate(uint8(source))
 	}
 	return o.follow(emit)

@@ -18,7 +18,8 @@ func (p *Program) Operator(tables []*LookupTable) (Operator, error) {
 		t.reader.rules = p.rules
 	}
 	counts := newSelectCounts(p, tables)
-	o := &queryOperator{evaluator: newSelectEvaluator(p, tables, counts)}
+	o := new(queryOperator)
+	o.evaluator = newSelectEvaluator(p, tables, counts, o.takeRow)
 	if p.Grouped {
 		o.groups = newAggregation(p.query)
 		o.groups.continuous, o.groups.sharesCells = true, true
@@ -177,7 +178,7 @@ func (r *selectRow) rowKey(m *Message, buf *[]byte) []byte {
 // shrinkSelect replaces what holds buffers and messages.
 func (o *queryOperator) shrinkSelect() {
 	s := o.sql
-	o.evaluator = newSelectEvaluator(s.Program, s.tables, s.counts)
+	o.evaluator = newSelectEvaluator(s.Program, s.tables, s.counts, o.takeRow)
 	if c := o.closed; c != nil {
 		o.closed = newClosedRows(s.Program, s.counts)
 		o.closed.ready, o.closed.readyBytes = slices.Clone(c.ready), c.readyBytes

@@ -17,6 +17,7 @@ type selectRun struct {
 	err       error
 	tookOuter bool  // a row of a join lacks a side
 	lateness  int64 // that the join has needed
+	work      int   // since the last look at the limits
 	overtime  int   // the work that showGroups has done after the time was up
 }
 
@@ -78,41 +79,65 @@ func (p *Program) run(
 
 // scanRecords is the hot loop. A statement is not continued from where it has stopped, so unlike execution.take, it
 // notes no offsets and looks at the limits only now and then.
-func (r *selectRun) scanRecords(messages iter.Seq[*Message]) (err error) {
-	row, work := r.sql, 0
+func (r *selectRun) scanRecords(messages iter.Seq[*Message]) error {
 	for m := range messages {
-		if work >= checkedWork {
-			r.result.TruncatedBy, work = r.limitReached(), 0
-			if r.result.TruncatedBy != "" {
+		if r.work >= checkedWork {
+			if r.result.TruncatedBy = r.checkLimits(); r.result.TruncatedBy != "" {
 				break
 			}
 		}
 		r.result.Scanned++
-		switch r.evaluateSelect(m) {
-		case skipped:
+		what, err := r.evaluate(m)
+		if what == skipped {
 			r.tally(m, skipped)
-		case matched:
-			r.result.Matched++
-			if r.groups != nil {
-				r.groups.add(r.values, r.time.ms)
-				work += row.copiedBytes
-				break
-			}
-			if !r.ranked.admits(row.output) {
-				break
-			}
-			if err = r.addAdmitted(row.output); err != nil || r.closed() {
-				return err
-			}
-			work += len(r.ranked.text)
+		} else {
+			r.result.Matched += r.taken
 		}
-		work += messageWork + len(m.Value) + r.decoder.Work() + row.calc.work()
+		if err != nil {
+			return r.endScan(err)
+		}
+		r.work += messageWork + len(m.Value) + r.decoder.Work() + r.sql.calc.work()
 	}
 	return nil
 }
 
-// limitReached names the limit that ends the scan, if one does.
-func (r *selectRun) limitReached() string {
+// errAllRows ends a run that has all the rows that can matter.
+const errAllRows = limitReached("")
+
+// endScan returns nil if a stage has only reached a limit.
+func (r *selectRun) endScan(err error) error {
+	if limit, stopped := err.(limitReached); stopped {
+		r.result.TruncatedBy = string(limit)
+		return nil
+	}
+	return err
+}
+
+// groupRow is the last stage of a statement with groups.
+func (r *selectRun) groupRow() error {
+	r.groups.add(r.values, r.time.ms)
+	r.work += r.sql.inputs.copiedBytes
+	return nil
+}
+
+// showRow is that of any other.
+func (r *selectRun) showRow() error {
+	if !r.ranked.admits(r.sql.output) {
+		return nil
+	}
+	if err := r.addAdmitted(r.sql.output); err != nil {
+		return err
+	}
+	r.work += len(r.ranked.text)
+	if r.closed() {
+		return errAllRows
+	}
+	return nil
+}
+
+// checkLimits names the limit that ends the scan, if one does.
+func (r *selectRun) checkLimits() string {
+	r.work = 0
 	switch l := &r.limits; {
 	case !r.fits(), r.checkTexts() != nil: // finish reports the latter
 		return "memory"
@@ -142,20 +167,15 @@ func (p *Program) newRun(l Limits, tables []*LookupTable, after *rehearsal) *sel
 	}
 	r.ranked.bytesMax = 0
 	r.ranked.raise, r.ranked.pause = r.raiseRanked, l.pause
-	r.evaluator = newSelectEvaluator(p, tables, newSelectCounts(p, tables))
+	last := r.showRow
+	if p.Grouped {
+		r.groups, last = newAggregation(p.query), r.groupRow
+	}
+	r.evaluator = newSelectEvaluator(p, tables, newSelectCounts(p, tables), last)
 	r.limits, r.fits = l, r.reserve
 	r.limits.Rows, r.limits.OutputBytes = 0, 0 // they apply to the rows that are shown, not to all groups
 	r.limitRows(r.sql.calc, r.sql.output)
 	r.result.Next = map[PartitionKey]uint64{}
-	if p.Grouped {
-		r.groups = newAggregation(p.query)
-	} else {
-		r.limits.Rows = unlimited
-		r.show = func(*Message) (bool, error) {
-			err := r.showRow()
-			return err == nil, err
-		}
-	}
 	return r
 }
 
@@ -211,8 +231,6 @@ func (r *selectRun) gaveUp() bool {
 	by := cmp.Or(r.result.TruncatedBy, r.out.cutBy)
 	return r.limits.Whole && by != "" && by != "output"
 }
-
-func (r *selectRun) showRow() error { return r.offer(r.sql.output) }
 
 // offer adds the row at hand if the ranking admits it.
 func (r *selectRun) offer(o *projection) error {
@@ -336,19 +354,13 @@ func (r *selectRun) takePair(j *joinRun, p *pair) bool {
 }
 
 func (r *selectRun) addPair(p *pair) error {
-	r.sql.readPair(p)
-	switch r.judgeRow(nil) {
-	case skipped:
-		r.sql.counts.noteUnusable(r.sql.WindowTime)
-	case matched:
-		r.result.Matched++
-		r.tookOuter = r.tookOuter || !p.sides[leftSide].present || !p.sides[rightSide].present
-		if r.groups == nil {
-			return r.showRow()
-		}
-		r.groups.add(r.values, r.time.ms)
+	err := r.evaluatePair(p)
+	r.result.Matched += r.taken
+	r.tookOuter = r.tookOuter || (r.taken > 0 && !(p.sides[leftSide].present && p.sides[rightSide].present))
+	if err == errAllRows {
+		return nil
 	}
-	return nil
+	return err
 }
 
 // finish makes the rows that had to wait for the last message.
