@@ -187,7 +187,7 @@ func (o *queryOperator) Reach(ms int64) int64 {
 	if w.sessions() {
 		return ms + w.lateness
 	}
-	return w.firstStart(ms) + w.size - 1 + w.lateness
+	return w.endOf(w.firstStart(ms)) - 1 + w.lateness
 }
 
 // LatenessMs implements Windowed.

@@ -139,7 +139,7 @@ func (o *queryOperator) Timing() string {
 	if o.q.program != nil {
 		time = o.q.program.WindowTime.Canonical()
 	}
-	return fmt.Sprint(o.q.window.size, o.q.window.advance, time)
+	return o.q.window.meaning() + time
 }
 
 // TimeName implements Windowed.

@@ -221,11 +221,11 @@ func (p *Program) windowsMeaning() meaning {
 		groups = append(groups, g.Expr.Canonical())
 	}
 	for _, a := range p.Aggregates {
-		calls = append(calls, fmt.Sprint(a.Fraction, " ", (&Expr{Op: a.Name, Args: a.Args}).Canonical()))
+		calls = append(calls, a.meaning())
 	}
 	return meaning{
 		{"whether it aggregates, or is written in SQL", "SQL windows"},
-		{"the window's type or length", fmt.Sprint(p.query.window.size, p.query.window.advance)},
+		{"the window's type or length", p.query.window.meaning()},
 		{"the window's time", p.WindowTime.Canonical()},
 		{"GROUP BY", fmt.Sprintf("%q", groups)},
 		{"the aggregates or their order", fmt.Sprintf("%q", calls)},

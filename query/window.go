@@ -1,5 +1,7 @@
 package query
 
+import "fmt"
+
 // window is a compiled window. An advance of 0 means sessions; a size of 0 means no windows.
 //
 // A window is [start, end) in milliseconds of event time. Tumbling and hopping windows are aligned to 1970: a start is
@@ -24,6 +26,12 @@ func (w *window) lastStart(ts int64) int64 { return floorDiv(ts, w.advance) * w.
 
 // firstStart is the start of the first window that ends after ts.
 func (w *window) firstStart(ts int64) int64 { return w.lastStart(ts-w.size) + w.advance }
+
+// endOf is the end of the window that starts there. It is not for sessions.
+func (w *window) endOf(start int64) int64 { return start + w.size }
+
+// meaning is the same text for windows that cut time in the same way. Saved states have its hash.
+func (w *window) meaning() string { return fmt.Sprint(w.size, w.advance) }
 
 func (w *window) covers(start, ts int64) bool { return ts-start < w.size }
 

@@ -80,7 +80,8 @@ func NewPlan(env *Env, d Definition, checkSchema func(*engine.Schema) error) (*P
 		}
 	}
 	if p.statement != nil && !env.Upgraded() {
-		if program, err := p.statement.program(env.schemaByID); err == nil && program.NamesKeyFormats() {
+		program, err := p.statement.program(env.schemaByID)
+		if err == nil && (p.statement.New || program.NamesKeyFormats()) {
 			return nil, problem.NotUpgraded
 		}
 	}

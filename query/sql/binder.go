@@ -388,36 +388,6 @@ func scalar(raw json.RawMessage) (query.Value, error) {
 	}
 }
 
-// interval binds INTERVAL 'text' and INTERVAL amount unit.
-func (b *binder) interval(n *node, amount *query.Expr) *query.Expr {
-	switch {
-	case n.name == "" && amount.Value.Kind() == query.String:
-		return b.parseInterval(n, string(amount.Value.Text()))
-	case n.name == "" && amount.Value.Kind() == query.Null:
-		return amount
-	case n.name == "":
-		b.fail(n.at, "this interval needs a unit, as in INTERVAL %s SECONDS", brief(amount.Text))
-		return amount
-	}
-	unit, given := b.parseInterval(n, "1 "+n.name), amount
-	amount = b.apply(n, "cast", amount, b.constant(n, textValue("double")))
-	if isConstant(given) && !isConstant(amount) {
-		b.fail(given.At, "an interval with a unit needs a number, as in INTERVAL '5' MINUTES")
-	}
-	if !strings.HasPrefix(n.name, "second") && !strings.HasPrefix(n.name, "millisecond") {
-		amount = b.apply(n, "trunc", amount) // as in DuckDB: INTERVAL 1.5 HOURS is one hour
-	}
-	return b.apply(n, "*", unit, amount)
-}
-
-func (b *binder) parseInterval(n *node, text string) *query.Expr {
-	v, err := query.ParseInterval(text)
-	if err != nil {
-		b.fail(n.at, "%v", err)
-	}
-	return b.constant(n, v)
-}
-
 // value binds an expression that must be a constant. what names it in errors.
 func (b *binder) value(n *node, what string) query.Value {
 	e := b.expr(n, scope{clause: what, constant: true})
@@ -437,22 +407,4 @@ func (b *binder) integerOf(n *node, v query.Value, what string, most int64) int6
 		return 0
 	}
 	return v.Int()
-}
-
-// durationMs binds a constant interval, or the text of one.
-func (b *binder) durationMs(n *node, what string, leastMs int64) int64 {
-	v := b.value(n, what)
-	if v.Kind() == query.String {
-		v = b.parseInterval(n, string(v.Text())).Value
-	}
-	if v.Kind() != query.Duration {
-		b.fail(n.at, "%s must be an interval, such as INTERVAL '1 minute'", what)
-		return 1
-	}
-	ms, whole := v.DurationMs()
-	if !whole || ms < leastMs || ms > query.WindowMsMax {
-		b.fail(n.at, "%s must be whole milliseconds, from %d ms to 100 years", what, leastMs)
-		return 1
-	}
-	return ms
 }

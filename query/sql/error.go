@@ -42,6 +42,8 @@ const byteOrderMark = '\uFEFF'
 type reporter struct {
 	text string
 	err  *Error
+
+	isNew bool // see Statement.New
 }
 
 func (r *reporter) fail(at int, format string, args ...any) {

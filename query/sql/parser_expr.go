@@ -136,7 +136,7 @@ func (p *parser) prefixed() *node {
 	if t := p.peek(); t.key == "[" || t.key == "." {
 		p.fail(t.at, "only a field can have members and elements, as in a.b[1]")
 	}
-	return n
+	return p.inTimeZone(at, n)
 }
 
 func (p *parser) is(at int, left *node) *node {
@@ -336,47 +336,6 @@ func (p *parser) caseExpr() *node {
 	return p.node(at, op, args...)
 }
 
-func isUnit(t token) bool { return units[strings.TrimSuffix(t.key, "S")] }
-
-// seesInterval tells the keyword INTERVAL from a column of that name.
-func (p *parser) seesInterval() bool {
-	t := p.peekAt(1)
-	return t.kind == textToken || t.kind == numberToken || t.kind == paramToken || t.key == "(" ||
-		(t.key == "-" && isUnit(p.peekAt(3)))
-}
-
-func (p *parser) interval() *node {
-	at := p.advance().at
-	var amount *node
-	if p.sees("-") {
-		amount = p.prefixed()
-	} else {
-		amount = p.primary()
-	}
-	unit := ""
-	if t := p.peek(); isUnit(t) {
-		unit = strings.ToLower(p.advance().key)
-	} else if amount.op == literalNode && amount.value.Kind() != query.String {
-		p.tried = strings.Fields("MILLISECONDS SECONDS MINUTES HOURS DAYS WEEKS")
-		p.unexpected("a unit such as SECONDS")
-	}
-	p.refuse("an interval with two units is not supported: write INTERVAL '1 hour 30 minutes'", "TO")
-	n := p.node(at, intervalNode, amount)
-	n.name = unit
-	return n
-}
-
-func (p *parser) typedLiteral() *node {
-	at := p.peek().at
-	to := p.typeName()
-	t := p.peek()
-	if t.kind != textToken {
-		p.unexpected("a time in single quotes")
-	}
-	p.advance()
-	return p.node(at, "cast", append([]*node{p.textLiteral(t.at, t.text)}, to...)...)
-}
-
 // typeName reads a type into the arguments that a cast has after its value.
 func (p *parser) typeName() []*node {
 	t := p.peek()
@@ -456,8 +415,10 @@ func (p *parser) call() *node {
 		filter = p.expr()
 		p.expect(")")
 	}
+	over := p.over()
 	n := p.callOf(t.at, function, args...)
 	n.distinct, n.filter = distinct, filter
+	n.over = over
 	return n
 }
 

@@ -38,6 +38,9 @@ type Statement struct {
 	IfExists        bool // DROP PIPELINE IF EXISTS
 	DiscardWindows  bool // open_windows = 'discard'
 
+	// New says that the last release could not run the statement, so a pipeline has to wait for the cluster's version.
+	New bool
+
 	PipelineAt, IntoAt int // where the statement has these names, in bytes
 }
 
@@ -64,6 +67,7 @@ func bind(text string, params []json.RawMessage, nowMs int64, stored bool) (*Sta
 	if p.err != nil {
 		return nil, p.err
 	}
+	statement.New = p.isNew
 	return statement, nil
 }
 

@@ -13,6 +13,8 @@ type node struct {
 	steps    []step      // of a column; of a star, those before it
 	distinct bool        // of a call
 	filter   *node       // of a call
+	order    []orderTerm // of an aggregate's values
+	over     *overSyntax // of a call
 
 	at, end int
 	height  int
@@ -53,6 +55,9 @@ func (n *node) walk(visit func(*node)) {
 	}
 	visit(n)
 	n.filter.walk(visit)
+	for _, term := range n.order {
+		term.expr.walk(visit)
+	}
 	for _, arg := range n.args {
 		arg.walk(visit)
 	}

@@ -1,0 +1,5 @@
+package sql
+
+type overSyntax struct{}
+
+func (p *parser) over() *overSyntax { return nil }
