@@ -117,6 +117,7 @@ func init() {
 
 		"base64_decimal": {takes: "si", eval: evalBase64Decimal},
 
+		"member":        {takes: "ak", eval: evalMember},
 		"array_length":  {takes: "j", eval: evalLength},
 		"list_contains": {takes: "ja", eval: evalContains},
 	}
@@ -134,7 +135,7 @@ func init() {
 // FunctionNames lists the functions that are called by name, sorted.
 func FunctionNames() []string {
 	operators := []string{
-		"and", "or", "not", "is null", "is distinct from", "in", "like", "ilike", "case", "cast", "neg",
+		"and", "or", "not", "is null", "is distinct from", "in", "like", "ilike", "case", "cast", "neg", "member",
 	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(functions)), func(name string) bool {
 		return name[0]-'a' >= 26 || slices.Contains(operators, name)
@@ -247,6 +248,7 @@ var argumentTypes = map[byte]string{
 	'j': "an array",
 	'l': "text or an array",
 	'o': "an object",
+	'k': "a name or an integer",
 }
 
 // convertArgument gives a value that is not NULL the type that a function wants, if it can have it.
@@ -278,6 +280,8 @@ func convertArgument(v *Value, want byte) (ok bool) {
 		return v.isArray()
 	case 'l':
 		return v.isText() || v.isArray()
+	case 'k':
+		return v.isText() || convertArgument(v, 'i')
 	}
 	return true
 }

@@ -39,16 +39,11 @@ func (c *calculator) join(parts []Value, separator *Value) Value {
 	return c.text(b)
 }
 
-func evalLength(c *calculator, args []Value) Value {
-	text := args[0].text
+func evalLength(_ *calculator, args []Value) Value {
 	if args[0].isText() {
-		return IntValue(characters(text))
+		return IntValue(characters(args[0].text))
 	}
-	var n int64
-	for item, i := c.scan.Element(text, 0); item != nil; item, i = c.scan.Element(text, i) {
-		n++
-	}
-	return IntValue(n)
+	return IntValue(countItems(args[0].text))
 }
 
 // evalContains looks for text in text, or for an element of an array.

@@ -46,6 +46,12 @@ func (p *parser) node(at int, op string, args ...*node) *node {
 	return n
 }
 
+// newNode is node for what the last release did not have.
+func (p *parser) newNode(at int, op string, args ...*node) *node {
+	p.isNew = true
+	return p.node(at, op, args...)
+}
+
 func (p *parser) literal(at int, v query.Value) *node {
 	n := p.node(at, literalNode)
 	n.value = v
@@ -129,14 +135,45 @@ func (p *parser) prefixed() *node {
 	case p.accept("+"):
 		return p.node(at, plusNode, p.operators(signLevel))
 	}
-	n := p.primary()
-	for p.accept("::") {
-		n = p.node(at, "cast", append([]*node{n}, p.typeName()...)...)
+	return p.inTimeZone(at, p.suffixes(at, p.primary()))
+}
+
+// suffixes reads the casts, members and elements of an operand that begins at a byte.
+func (p *parser) suffixes(at int, n *node) *node {
+	for {
+		switch {
+		case p.accept("::"):
+			n = p.node(at, "cast", append([]*node{n}, p.typeName()...)...)
+		case p.accept("."):
+			name := p.memberName()
+			n = p.newNode(at, "member", n, p.textLiteral(name.at, name.text))
+		case p.accept("["):
+			n = p.newNode(at, "member", n, p.subscript())
+		default:
+			return n
+		}
 	}
-	if t := p.peek(); t.key == "[" || t.key == "." {
-		p.fail(t.at, "only a field can have members and elements, as in a.b[1]")
+}
+
+// memberName reads what follows a dot.
+func (p *parser) memberName() token {
+	switch t := p.peek(); {
+	case t.kind == numberToken:
+		p.fail(t.at, "write an element as items[1], which is the first, and a member named by digits in quotes")
+	case !t.isName():
+		p.fail(t.at, "expected a field's name after the dot")
+	case p.peekAt(1).key == "(":
+		p.fail(t.at, "a function after a dot is not supported: write %s(value)", brief(t.text))
 	}
-	return p.inTimeZone(at, n)
+	return p.advance()
+}
+
+// subscript reads what follows an opening bracket.
+func (p *parser) subscript() *node {
+	n := p.expr()
+	p.refuse("slices are not supported: name one element, or write substring(text, from, length)", ":")
+	p.expect("]")
+	return n
 }
 
 func (p *parser) is(at int, left *node) *node {
@@ -291,23 +328,13 @@ func (p *parser) column() *node {
 	first := p.advance()
 	op, steps := columnNode, []step{{name: first.text}}
 	for op == columnNode && (p.sees(".") || p.sees("[")) {
-		if p.advance().key == "[" {
-			steps = append(steps, step{subscript: p.expr()})
-			p.refuse("slices are not supported: name one element, or write substring(text, from, length)", ":")
-			p.expect("]")
-			continue
-		}
-		switch t := p.peek(); {
+		switch {
+		case p.advance().key == "[":
+			steps = append(steps, step{subscript: p.subscript()})
 		case p.accept("*"):
 			op = starNode
-		case t.kind == numberToken:
-			p.fail(t.at, "write an element as items[1], which is the first, and a member named by digits in quotes")
-		case !t.isName():
-			p.fail(t.at, "expected a field's name after the dot")
-		case p.peekAt(1).key == "(":
-			p.fail(t.at, "a function after a dot is not supported: write %s(value)", brief(t.text))
 		default:
-			steps = append(steps, step{name: p.advance().text})
+			steps = append(steps, step{name: p.memberName().text})
 		}
 	}
 	n := p.node(first.at, op)
