@@ -15,6 +15,7 @@ const (
 	measureArgMin
 	measureArgMax
 	measureQuantile
+	measureLag
 )
 
 var measureNames = map[string]measureOp{
@@ -24,7 +25,7 @@ var measureNames = map[string]measureOp{
 // callNames are the measures that only SQL has.
 var callNames = map[string]measureOp{
 	"count_distinct": measureCountDistinct, "arg_min": measureArgMin, "arg_max": measureArgMax,
-	"approx_quantile": measureQuantile,
+	"approx_quantile": measureQuantile, "lag": measureLag,
 }
 
 // ranks reports whether op keeps one of the values.
@@ -43,7 +44,7 @@ func (op measureOp) sign() int {
 
 // keepsValues reports whether op may keep a copy of its arguments.
 func (op measureOp) keepsValues() bool {
-	return op.ranks() || op == measureCountDistinct || op == measureArgMin || op == measureArgMax
+	return op.ranks() || op == measureCountDistinct || op == measureArgMin || op == measureArgMax || op == measureLag
 }
 
 // measure is compiled.
@@ -61,6 +62,7 @@ type measure struct {
 	fromSQL  bool
 	rank     int     // of arg_min and arg_max: the place of the value to rank by
 	fraction float64 // of approx_quantile
+	back     int32   // of lag
 }
 
 // newCallMeasure compiles an aggregate of a Select. places are the slots of its arguments.
@@ -72,7 +74,7 @@ func newCallMeasure(call *AggregateCall, places []int) measure {
 	if !known {
 		panic("bug: no aggregate is called " + call.Name)
 	}
-	m := measure{op: op, place: -1, name: call.Text, fromSQL: true, fraction: call.Fraction}
+	m := measure{op: op, place: -1, name: call.Text, fromSQL: true, fraction: call.Fraction, back: int32(call.Back)}
 	if len(places) > 0 {
 		m.place, m.rank = places[0], places[len(places)-1]
 	}

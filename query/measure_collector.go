@@ -17,7 +17,7 @@ type collector interface {
 	// merge adds one cell to another. It may change from, which is cleared next.
 	merge(into, from int32, m *measure)
 	clear(c int32)
-	// result is the measure over some cells. It is valid until they change.
+	// result is the measure over some cells. It is valid until they change, and they may be added to afterwards.
 	result(cells []int32, m *measure) Value
 	// work is what a cell adds to the cost of a result over several, as bytes that could have been read instead.
 	work(c int32) int
@@ -50,6 +50,8 @@ func newCollector(op measureOp) collector {
 		return new(rankedValues)
 	case measureQuantile:
 		return new(quantiles)
+	case measureLag:
+		return &lags{newKeptRows()}
 	}
 	return nil
 }

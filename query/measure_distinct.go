@@ -165,8 +165,7 @@ func (s *distinctSets) shrink() {
 	s.canonical = canonicalizer{}
 }
 
-// appendState encodes the number of members. They follow the cell as items of their own, because there may be more
-// than fit in a piece.
+// appendState encodes the number of members.
 func (s *distinctSets) appendState(b []byte, c int32) []byte {
 	return binary.AppendUvarint(b, uint64(s.sets.at(c).count))
 }
@@ -175,44 +174,17 @@ func (s *distinctSets) restore(r *codec.Reader, _ *jsonscan.Scanner, _ int32) {
 	s.unloaded = r.Uvarint()
 }
 
-// unsavedMembers is what is left to save of a cell's sets, in the order of their measures.
-type unsavedMembers []memberCursor
+func (s *distinctSets) firstMember(c int32) int32 { return s.sets.at(c).head }
 
-type memberCursor struct {
-	of   *distinctSets
-	next int32
+// appendMember encodes the value that its key is.
+func (s *distinctSets) appendMember(b []byte, _, id int32) (_ []byte, next int32) {
+	m := s.members.at(id)
+	return append(b, s.keys.get(m.key)...), m.next
 }
 
-func (s *cellStore) membersOf(c int32) (all unsavedMembers) {
-	for _, col := range s.collectors {
-		if sets, ok := col.(*distinctSets); ok && sets.sets.at(c).head != none {
-			all = append(all, memberCursor{sets, sets.sets.at(c).head})
-		}
-	}
-	return all
-}
+func (s *distinctSets) lacksMembers() bool { return s.unloaded > 0 }
 
-// appendNext encodes one member, as the value that its key is.
-func (u *unsavedMembers) appendNext(b []byte) []byte {
-	at := &(*u)[0]
-	m := at.of.members.at(at.next)
-	if at.next = m.next; at.next == none {
-		*u = (*u)[1:]
-	}
-	return append(b, at.of.keys.get(m.key)...)
-}
-
-// unloadedSets returns the measure that the next member of a saved state belongs to, or nil.
-func (s *cellStore) unloadedSets() *distinctSets {
-	for _, col := range s.collectors {
-		if sets, ok := col.(*distinctSets); ok && sets.unloaded > 0 {
-			return sets
-		}
-	}
-	return nil
-}
-
-// restoreMember reads what appendNext wrote. What is not a key, or is in the set already, makes r fail.
+// restoreMember makes r fail for what is not a key, or is in the set already.
 func (s *distinctSets) restoreMember(r *codec.Reader, scan *jsonscan.Scanner, c int32) {
 	written := *r
 	v := readCheckedValue(r, scan)
