@@ -46,7 +46,8 @@ type aggregation struct {
 	queueHead, queueTail int32 // see next; the head is none if it is empty
 	nextID               int32 // the group of the next row, or none
 
-	key []byte // of the group at hand
+	window lastWindow // of the message at hand
+	key    []byte     // of the group at hand
 	// per measure: the long value at hand in memory of its own, shared by windows and by the measures of one field
 	clones      []Value
 	resultTexts [][]byte // per measure: the digits of its last result
@@ -119,8 +120,8 @@ func (a *aggregation) footprint() footprint {
 
 // spread bounds the range of a cell: its last window starts less than so many milliseconds after its first.
 func (a *aggregation) spread() int64 {
-	if a.sharesCells && !a.q.window.none() {
-		return a.q.window.size
+	if w := &a.q.window; a.sharesCells && !w.none() && w.calendar == nil {
+		return w.size
 	}
 	return 1
 }
@@ -155,11 +156,12 @@ func (a *aggregation) setKey(values []Value) {
 // addToWindows adds values to the open tumbling or hopping windows that cover ts.
 func (a *aggregation) addToWindows(values []Value, ts int64) (late bool) {
 	w := &a.q.window
-	last := w.lastStart(ts)
-	if !w.covers(last, ts) { // between windows that are shorter than their advance
+	a.window.moveTo(w, ts)
+	last, end := a.window.start, a.window.end
+	if end <= ts { // between windows that are shorter than their advance
 		return false
 	}
-	if last+w.size <= a.horizon {
+	if end <= a.horizon {
 		return true
 	}
 	first := last

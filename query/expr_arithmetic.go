@@ -79,7 +79,7 @@ func alwaysTime(e *Expr) bool {
 	case "cast":
 		return isTimeType(string(e.Args[1].Value.text))
 	case "date", "date_add", "date_trunc", "datetrunc", "time_bucket", "to_timestamp", "strptime", "try_strptime",
-		"make_date", "make_timestamp", "make_timestamp_ns":
+		"make_date", "make_timestamp", "make_timestamp_ns", "timezone":
 		return true
 	}
 	return e.Op == OpWindowStart || e.Op == OpWindowEnd || (e.Op == OpMeta && e.Name == MetaTime) ||
@@ -145,17 +145,19 @@ func (v *Value) nearestFloat() float64 {
 
 func evalNeg(c *calculator, args []Value) Value {
 	v := &args[0]
-	if v.kind == Duration {
-		return bounded(DurationValue(-v.Int(), -int64(v.nanos)))
+	if v.isInterval() {
+		return v.negatedInterval()
 	}
 	minusOne := IntValue(-1)
 	return c.calculate('*', v, &minusOne)
 }
 
-// calculateTimes applies an operator to two values of which one or both are a Time or a Duration. The other may be a
+// calculateTimes applies an operator to two values of which one or both are a Time or an interval. The other may be a
 // number.
 func calculateTimes(op byte, v, w Value) Value {
 	switch {
+	case v.kind == Months || w.kind == Months:
+		return calculateMonths(op, v, w)
 	case w.kind == Duration && v.kind != Duration && op != '-':
 		return calculateTimes(op, w, v)
 	case (op == '*' || op == '/') && w.isNumber():
@@ -168,14 +170,15 @@ func calculateTimes(op byte, v, w Value) Value {
 			return unfit
 		}
 	}
-	kind := Time
-	if v.kind == w.kind {
-		kind = Duration
-	}
+	sign := int64(1)
 	if op == '-' {
-		return bounded(secondsValue(kind, v.Int()-w.Int(), int64(v.nanos-w.nanos)))
+		sign = -1
 	}
-	return bounded(secondsValue(kind, v.Int()+w.Int(), int64(v.nanos+w.nanos)))
+	result := DurationValue(v.Int()+sign*w.Int(), int64(v.nanos)+sign*int64(w.nanos))
+	if v.kind != w.kind {
+		result.kind, result.variant = Time, max(v.variant, w.variant) // a Duration has none
+	}
+	return bounded(result)
 }
 
 // scaleDuration multiplies or divides, to the nearest microsecond.
@@ -202,7 +205,7 @@ func fromMicros(kind Kind, micros float64) Value {
 
 // bounded is a Time or a Duration, if it is in the range in which calculations cannot overflow.
 func bounded(v Value) Value {
-	if v.Int() < -timeMsMax/1000 || v.Int() > timeMsMax/1000 {
+	if v.kind == Months || v.Int() < -timeMsMax/1000 || v.Int() > timeMsMax/1000 {
 		return unfit
 	}
 	return v
@@ -214,7 +217,14 @@ func (v Value) toTime() (Value, bool) {
 		return parseTime(v.text)
 	}
 	t, ok := instantOf(v)
-	return TimeAt(t.ms/1000, t.ms%1000*1e6+int64(t.ns)), ok
+	at := TimeAt(t.ms/1000, t.ms%1000*1e6+int64(t.ns))
+	switch v.variant {
+	case wallTime:
+		at.variant = wallTime
+	case zoneless, localTime: // what is computed from the latter has always been shown in UTC
+		at.variant = zoneless
+	}
+	return at, ok
 }
 
 // TimeMs is v as a time, in Unix milliseconds, rounded down. Text and numbers can be times too.

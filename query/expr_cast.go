@@ -33,8 +33,9 @@ var castTypes = func() map[string]castFunc {
 		"date":                           castToDate,
 		"time":                           castToClock,
 		"interval":                       castToInterval,
-		"timestamp,timestamptz,datetime": castToTime,
-		"timestamp with time zone":       castToTime,
+		"timestamp,datetime":             castToTime,
+		"timestamptz":                    castToInstant,
+		"timestamp with time zone":       castToInstant,
 		"timestamp without time zone":    castToTime,
 	} {
 		for name := range strings.SplitSeq(names, ",") {
@@ -194,6 +195,9 @@ func castToTime(_ *calculator, v *Value) Value {
 	return unfit
 }
 
+// castToInstant takes a time without a zone for one in UTC.
+func castToInstant(c *calculator, v *Value) Value { return castToTime(c, v).as(0) }
+
 // castToDate gives text such as 2024-03-10, which is how JSON has dates, and is a time wherever one is needed.
 func castToDate(c *calculator, v *Value) Value {
 	if t, ok := v.toTime(); ok {
@@ -214,13 +218,14 @@ func castToClock(c *calculator, v *Value) Value {
 	return StringValue(c.keep(t.utc().AppendFormat(c.texts, "15:04:05.999999999")))
 }
 
-func castToInterval(_ *calculator, v *Value) Value {
+func castToInterval(c *calculator, v *Value) Value {
 	switch v.kind {
-	case Duration:
+	case Duration, Months:
 		return *v
 	case String:
-		d, _ := parseIntervalText(v.text)
-		return d
+		if d, _ := parseIntervalText(v.text); d.kind != Months || !c.rules.former() {
+			return d
+		}
 	}
 	return unfit
 }

@@ -3,6 +3,8 @@ package query
 import (
 	"maps"
 	"time"
+
+	"ayder/internal/zones"
 )
 
 // bucketOrigin is a Monday, so that buckets of weeks begin on one.
@@ -58,43 +60,83 @@ func prepareDatePart(e *Expr) (evalFunc, error) {
 // micros is a bounded Time or Duration in microseconds, rounded down.
 func (v *Value) micros() int64 { return v.Int()*1e6 + int64(v.nanos/1e3) }
 
-// months counts from the year 0.
-func (v *Value) months() int64 {
-	year, month, _ := v.utc().Date()
-	return int64(year)*12 + int64(month) - 1
-}
-
 func floorMod(a, b int64) int64 { return a - floorDiv(a, b)*b }
 
-// timeBucket is the last time up to t that is a whole number of widths from the origin.
-func timeBucket(widthMicros int64, t, origin *Value) Value {
-	past := floorMod(floorMod(t.micros(), widthMicros)-floorMod(origin.micros(), widthMicros), widthMicros)
-	return bounded(TimeAt(t.Int()-past/1e6, (int64(t.nanos/1e3)-past%1e6)*1e3))
+// timeBucket is the last time up to t that is a whole number of widths from the origin. Months begin on the first.
+func timeBucket(width, t, origin *Value) (start Value) {
+	if width.kind == Months {
+		start = TimeAt(startOfMonth(monthBucket(int64(width.nanos), t, origin)).Unix(), 0)
+	} else {
+		micros := width.micros()
+		past := floorMod(floorMod(t.micros(), micros)-floorMod(origin.micros(), micros), micros)
+		start = TimeAt(t.Int()-past/1e6, (int64(t.nanos/1e3)-past%1e6)*1e3)
+	}
+	start.variant = t.variant
+	return bounded(start)
 }
 
-// evalTimeBucket takes a width, a time, and optionally an origin or an offset from the usual one.
-func evalTimeBucket(_ *calculator, args []Value) Value {
-	width, origin := bounded(args[0]), bucketOrigin
-	if len(args) > 2 && args[2].kind == Duration {
-		origin = calculateTimes('+', origin, args[2])
-	} else if len(args) > 2 {
-		origin = castToTime(nil, &args[2])
+// isWidth reports whether an interval is positive, and has either months or a fixed length.
+func (v *Value) isWidth() bool {
+	if v.kind == Months {
+		return v.nanos > 0 && v.bits == 0
 	}
-	if width.micros() <= 0 || origin.kind == Missing {
-		return unfit
+	return bounded(*v).kind == Duration && v.micros() > 0
+}
+
+// prepareTimeBucket takes a width, a time, and optionally an origin, an offset from the usual one, or a constant zone.
+func prepareTimeBucket(e *Expr) (evalFunc, error) {
+	if width, _ := convertConstant(e.Args[0].Value, 'd'); width.kind == Months && !width.isWidth() {
+		return nil, exprError(e.Args[0], "a bucket of months must be positive, and can have no days or hours")
 	}
-	return timeBucket(width.micros(), &args[1], &origin)
+	if len(e.Args) == 3 && zoneArgument(e) < 0 {
+		return prepareShiftedBucket(e)
+	}
+	return withZone(e, func(_ *calculator, args []Value, zone *zones.Zone) Value {
+		if !args[0].isWidth() {
+			return unfit
+		}
+		return bucketInZone(&args[0], &args[1], zone)
+	})
+}
+
+func prepareShiftedBucket(e *Expr) (evalFunc, error) {
+	constant, fits := convertConstant(e.Args[2].Value, 'w')
+	if !fits {
+		return nil, exprError(e.Args[2], "time_bucket needs a time, an interval or a time zone, not %s",
+			shownConstant(e.Args[2]))
+	}
+	return func(c *calculator, args []Value) Value {
+		width, t := &args[0], &args[1]
+		by := args[2]
+		if constant.kind != Missing {
+			by = constant
+		}
+		switch {
+		case !width.isWidth():
+			return unfit
+		case by.isInterval():
+			shifted := calculateTimes('-', *t, by)
+			if shifted.kind == Missing {
+				return unfit
+			}
+			return calculateTimes('+', timeBucket(width, &shifted, &bucketOrigin), by)
+		case !convertArgument(&by, 't'):
+			c.uses.useOf(e, 0).refuseFor(e, &args[2], "is no time or interval, and a time zone must be a constant here")
+			return unfit
+		}
+		return timeBucket(width, t, &by)
+	}, nil
 }
 
 func prepareDateTrunc(e *Expr) (evalFunc, error) {
 	unit, err := namedBy(e, 0, "unit", timeUnits)
-	return func(_ *calculator, args []Value) Value {
-		if unit.months == 0 {
-			return timeBucket(unit.nanos/1e3, &args[1], &bucketOrigin)
-		}
-		months := floorDiv(args[1].months(), unit.months) * unit.months
-		return bounded(TimeAt(time.Date(0, time.Month(months+1), 1, 0, 0, 0, 0, time.UTC).Unix(), 0))
-	}, err
+	if err != nil {
+		return nil, err
+	}
+	width := unit.interval()
+	return withZone(e, func(_ *calculator, args []Value, zone *zones.Zone) Value {
+		return bucketInZone(&width, &args[1], zone)
+	})
 }
 
 // prepareDateDiff counts the boundaries of a unit between two times, but whole weeks between their dates.

@@ -2,9 +2,13 @@ package query
 
 import (
 	"bytes"
+	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"ayder/internal/zones"
 )
 
 // formatItem is a piece of a format of strftime and strptime: a specifier such as %Y, or else a byte as it is.
@@ -37,8 +41,12 @@ var timeNumbers = map[byte]struct {
 	'G': {4, 0, 9999, func(t time.Time) int { return t.AddDate(0, 0, 4-isoWeekday(t)).Year() }},
 }
 
-// timeWords are the other specifiers, with their layouts for package time.
-var timeWords = map[byte]string{'a': "Mon", 'A': "Monday", 'b': "Jan", 'B': "January", 'p': "PM", 'z': "-07"}
+// timeWords are the specifiers of names, with their layouts for package time.
+var timeWords = map[byte]string{'a': "Mon", 'A': "Monday", 'b': "Jan", 'B': "January", 'p': "PM"}
+
+func (item formatItem) isZone() bool {
+	return !item.literal && (item.letter == 'z' || item.letter == 'Z')
+}
 
 var formatShorthands = strings.NewReplacer("%%", "%%", "%T", "%H:%M:%S", "%X", "%H:%M:%S", "%F", "%Y-%m-%d",
 	"%x", "%Y-%m-%d", "%c", "%Y-%m-%d %H:%M:%S")
@@ -59,7 +67,7 @@ func prepareFormat(e *Expr, refused string) ([]formatItem, error) {
 			if rest, item.unpadded = strings.CutPrefix(rest[1:], "-"); rest != "" {
 				item.letter, item.literal = rest[0], rest[0] == '%'
 			}
-			known := item.literal || timeNumbers[item.letter].width > 0 || timeWords[item.letter] != ""
+			known := item.literal || item.isZone() || timeNumbers[item.letter].width > 0 || timeWords[item.letter] != ""
 			if rest == "" || !known || strings.IndexByte(refused, item.letter) >= 0 {
 				return nil, exprError(e.Args[1], "%s does not support the specifier %.*s", e.Op,
 					len(specifier)-len(rest)+1, specifier)
@@ -72,18 +80,34 @@ func prepareFormat(e *Expr, refused string) ([]formatItem, error) {
 
 func prepareStrftime(e *Expr) (evalFunc, error) {
 	items, err := prepareFormat(e, "")
-	return func(c *calculator, args []Value) Value {
-		b, t := c.texts, args[0].utc()
+	if err != nil {
+		return nil, err
+	}
+	showsZone := slices.ContainsFunc(items, formatItem.isZone)
+	return withZone(e, func(c *calculator, args []Value, zone *zones.Zone) Value {
+		if showsZone && args[0].variant == wallTime {
+			c.uses.useOf(e, 0).refuseFor(e, &args[0], "has no zone after AT TIME ZONE: write strftime(t, format, zone)")
+			return unfit
+		}
+		zone = cmp.Or(zone, zones.UTC)
+		offset := time.Duration(zone.At(args[0].Int()*1000).OffsetMs) * time.Millisecond
+		b, t := c.texts, args[0].utc().Add(offset)
 		for _, item := range items {
-			b = item.appendTo(b, t)
+			b = item.appendTo(b, t, zone, offset)
 		}
 		return c.text(b)
-	}, err
+	})
 }
 
-func (item formatItem) appendTo(b []byte, t time.Time) []byte {
-	if item.literal {
+// appendTo takes a time on the clocks of a zone, which have that offset.
+func (item formatItem) appendTo(b []byte, t time.Time, zone *zones.Zone, offset time.Duration) []byte {
+	switch {
+	case item.literal:
 		return append(b, item.letter)
+	case item.letter == 'z':
+		return appendOffset(b, offset)
+	case item.letter == 'Z':
+		return append(b, zone.Name()...)
 	}
 	number, ok := timeNumbers[item.letter]
 	if !ok {
@@ -96,14 +120,30 @@ func (item formatItem) appendTo(b []byte, t time.Time) []byte {
 	return strconv.AppendInt(b, n, 10)
 }
 
+// appendOffset appends "+02" or "-03:30".
+func appendOffset(b []byte, offset time.Duration) []byte {
+	sign, layout := byte('+'), "15:04"
+	if offset < 0 {
+		sign = '-'
+	}
+	if offset%time.Hour == 0 {
+		layout = "15"
+	}
+	return time.Time{}.Add(offset.Abs()).AppendFormat(append(b, sign), layout)
+}
+
 func prepareStrptime(e *Expr) (evalFunc, error) {
-	items, err := prepareFormat(e, "GV")
+	items, err := prepareFormat(e, "GVZ")
+	variant := uint8(zoneless)
+	if slices.ContainsFunc(items, formatItem.isZone) {
+		variant = 0
+	}
 	return func(_ *calculator, args []Value) Value {
 		r := formatReader{timeReader: timeReader{left: bytes.TrimSpace(args[0].text)}, year: 1900, month: 1, day: 1}
 		for _, item := range items {
 			r.read(item)
 		}
-		return r.result()
+		return r.result().as(variant)
 	}, err
 }
 

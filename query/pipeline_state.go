@@ -15,7 +15,7 @@ const (
 )
 
 // errState: what is to be restored was not written by this operator.
-var errState = errors.New("the state is damaged or belongs to another query")
+var errState = errors.New("the state is damaged, or belongs to another query or to other rules of a time zone")
 
 // appendProgress encodes the time and the counts.
 func (o *queryOperator) appendProgress(b []byte) []byte {
@@ -141,7 +141,7 @@ func (a *aggregation) canHave(id int32, first, last int64) bool {
 	case w.sessions():
 		return a.sessionAfter(id, first) == none
 	default:
-		return first%w.advance == 0 && last%w.advance == 0 && last-first < a.spread() &&
+		return w.lastStart(first) == first && w.lastStart(last) == last && last-first < a.spread() &&
 			a.findCell(id, first, last) == none
 	}
 }

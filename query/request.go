@@ -123,6 +123,10 @@ type Window struct {
 	AllowedLatenessMs *int64  `json:"allowed_lateness_ms"`
 	IdleTimeoutMs     *int64  `json:"idle_timeout_ms"`
 	MaxAheadMs        *int64  `json:"max_ahead_ms"`
+
+	// With either of these, which only SQL has, a tumbling window follows the calendar.
+	Months int64  `json:"-"` // its size, which SizeMs then has roughly
+	Zone   string `json:"-"` // one that ZoneRules takes; "": UTC
 }
 
 // Aggregate says what is computed.

@@ -69,8 +69,9 @@ func (l *leaders) exclude(a *aggregation, values []Value, ms int64) bool {
 		}
 		l.keys = append(l.keys, *v)
 	}
-	start := a.q.window.lastStart(ms)
-	if start+a.q.window.size <= a.horizon { // it is late
+	a.window.moveTo(&a.q.window, ms)
+	start := a.window.start
+	if a.window.end <= a.horizon { // it is late
 		return false
 	}
 	w := &l.windows[uint64(start/a.q.window.size)%leaderWindows]

@@ -14,9 +14,10 @@ func TimeAt(seconds, nanos int64) Value { return secondsValue(Time, seconds, nan
 func timeValue(ns int64) Value { return TimeAt(0, ns) }
 
 // LocalTimeAt is TimeAt for a time without a zone. It compares as if it were UTC, and is shown without a Z.
-func LocalTimeAt(seconds, nanos int64) Value {
-	v := TimeAt(seconds, nanos)
-	v.variant = localTime
+func LocalTimeAt(seconds, nanos int64) Value { return TimeAt(seconds, nanos).as(localTime) }
+
+func (v Value) as(variant uint8) Value {
+	v.variant = variant
 	return v
 }
 
@@ -38,7 +39,7 @@ func (v Value) nanoseconds() (ns int64, ok bool) {
 
 func (v Value) appendTime(b []byte) []byte {
 	b = time.Unix(v.Int(), int64(v.nanos)).UTC().AppendFormat(b, time.RFC3339Nano)
-	if v.variant == localTime {
+	if v.variant == localTime || v.variant == wallTime {
 		return b[:len(b)-1]
 	}
 	return b

@@ -82,12 +82,13 @@ func (v *Value) isPlainlyMs() bool {
 	return v.kind == Int && v.bits >= year2100 && v.bits < longDigits1900
 }
 
-// eventTime is instantOf for the time of a window or a join.
+// eventTime is instantOf for the time of a window or a join. That of a zone's clocks is none: it goes back in autumn,
+// and is not the server's.
 func (r *rules) eventTime(v *Value, dated bool) (instant, bool) {
 	if v.isPlainlyMs() {
 		return instant{ms: v.Int()}, true
 	}
-	if r.misreads(v, dated) {
+	if v.variant == wallTime || r.misreads(v, dated) {
 		return instant{}, false
 	}
 	return instantOf(*v)
@@ -98,7 +99,7 @@ func (v *Value) isDated() bool {
 	if v.kind == Duration {
 		return v.Int() >= secondsPerDay || v.Int() <= -secondsPerDay
 	}
-	return v.kind == Time && v.Int() >= year2000
+	return v.kind == Months || (v.kind == Time && v.Int() >= year2000)
 }
 
 // dated reports whether the windows are too long for relative times.
@@ -112,6 +113,8 @@ func readsTime(e *Expr, i int) bool {
 		return i == 0 && (isTimeType(name) || name == "time")
 	case "epoch_ms": // which is how a statement says that they are milliseconds
 		return false
+	case "time_bucket":
+		return i > 0
 	}
 	letter := functions[e.Op].typeOf(i)
 	return letter == 't' || letter == 'w'
@@ -189,6 +192,9 @@ func comparesTime(e *Expr, i int) bool {
 // It does not look into the arguments. The error is an *ExprError.
 func CheckTimeConstants(e *Expr) error {
 	for i, arg := range e.Args {
+		if arg.Value.kind == Months && strings.HasPrefix(e.Op, "epoch") {
+			return exprError(arg, "%s needs a fixed length, which months and years lack: write days", e.Op)
+		}
 		if arg.Op != OpConstant || (!comparesTime(e, i) && functions[e.Op].typeOf(i) != 't') {
 			continue
 		}

@@ -16,7 +16,7 @@ func mayBeTime(text []byte) bool {
 	return len(text) >= len(time.DateOnly) && text[4] == '-' && text[7] == '-' && len(text) <= timeBytesMax
 }
 
-// parseTime reads a time. Without a zone it is UTC.
+// parseTime reads a time. Without a zone it is UTC, and zoneless.
 //
 // It accepts RFC 3339 and the forms that SQL, Java and Python write:
 //
@@ -40,9 +40,13 @@ func (r *timeReader) afterYear(year int64) (Value, bool) {
 	}
 	var nanos int64
 	if r.take("T") || r.take(" ") || r.take("t") {
-		nanos = r.clock() - r.zone()*1e9
+		nanos = r.clock()
+		if len(r.left) > 0 {
+			nanos -= r.zone() * 1e9
+			return TimeAt(date.Unix(), nanos), r.done()
+		}
 	}
-	return TimeAt(date.Unix(), nanos), r.done()
+	return TimeAt(date.Unix(), nanos).as(zoneless), r.done()
 }
 
 // parseShownTime reads what appendTime wrote, whose year may be negative or have more than four digits.

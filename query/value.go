@@ -28,20 +28,24 @@ const (
 	JSON     // an array or object, as JSON text
 	Decimal  // any number, exactly
 	Duration // a length of time
+	Months   // an interval of months, which have no fixed length, and perhaps of more
 )
 
 // natures is where Order puts each kind.
 var natures = [...]uint8{
-	Null: 1, Bool: 2, Int: 3, Uint: 3, Float: 3, Decimal: 3, Time: 4, Duration: 5, String: 6, Bytes: 7, JSON: 8,
+	Null: 1, Bool: 2, Int: 3, Uint: 3, Float: 3, Decimal: 3, Time: 4, Duration: 5, Months: 5, String: 6, Bytes: 7,
+	JSON: 8,
 }
 
 // Variants of kinds, which do not matter to comparisons.
 const (
-	localTime   = 1 + iota // a Time without a zone
+	localTime   = 1 + iota // a Time of a format that says it has no zone
 	narrowFloat            // a Float that had 32 bits
 	notATime               // a Null in place of something else in a field that is declared a time
 	notFinite              // a Null in place of an infinity or NaN
 	keyAsText              // JSON that is a message's key, and so serves as text too
+	wallTime               // a Time on a zone's clocks, from AT TIME ZONE; what is computed from it is one too
+	zoneless               // a Time that was given without a zone; only to AT TIME ZONE is it not one in UTC
 )
 
 // Value is one field of a message. The zero value is Missing.
@@ -52,8 +56,8 @@ type Value struct {
 	kind    Kind
 	variant uint8
 	places  uint8  // after the point of a Decimal, if it is known to have at most floatDigits digits
-	nanos   int32  // of a Time or Duration
-	bits    uint64 // of those, the seconds; of a Decimal, the nearest float64
+	nanos   int32  // of a Time or Duration; of Months, their number
+	bits    uint64 // of the first two, the seconds; of Months, further microseconds; of a Decimal, the nearest float64
 	text    []byte
 }
 
@@ -146,6 +150,8 @@ func (v Value) compare(w Value) (order int, ok bool) {
 	switch {
 	case v.isNumber() && w.isNumber():
 		return compareNumbers(v, w), true
+	case (v.kind == Months || w.kind == Months) && v.isInterval() && w.isInterval():
+		return v.NominalLength().compare(w.NominalLength())
 	case v.kind != w.kind:
 		return 0, false
 	}
@@ -230,6 +236,8 @@ func (v Value) AppendJSON(b []byte) []byte {
 		return append(v.appendTime(append(b, '"')), '"')
 	case Duration:
 		return append(v.appendDuration(append(b, '"')), '"')
+	case Months:
+		return append(v.appendMonths(append(b, '"')), '"')
 	case Decimal:
 		return v.appendDigits(b)
 	case String:

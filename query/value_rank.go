@@ -33,7 +33,7 @@ var classLetters = [...]byte{
 
 var classesOfKinds = [...]rankClass{
 	Bool: boolClass, Int: numberClass, Uint: numberClass, Float: numberClass, Decimal: numberClass, Time: timeClass,
-	String: textClass, Bytes: textClass, JSON: objectClass, Duration: intervalClass,
+	String: textClass, Bytes: textClass, JSON: objectClass, Duration: intervalClass, Months: intervalClass,
 }
 
 func classOf(v *Value) rankClass {

@@ -18,7 +18,14 @@ const (
 	tagMark = 0xFF
 )
 
-// appendValue encodes v without normalizing it.
+// These stand in place of the kind, before the bits and the nanos of a value. Only statements that wait for the
+// cluster's version have such values, so they need no tag.
+const (
+	storedWallTime = 0x40 + iota
+	storedMonths
+)
+
+// appendValue encodes v without normalizing it, except that a zoneless Time becomes an instant.
 //
 //	kind u8 | Bool u8 / Int, Uint, Float, Time u64 little endian / String, Bytes, JSON uvarint length, bytes
 //
@@ -32,7 +39,12 @@ func appendValue(b []byte, v Value) []byte {
 		return append(b, byte(Bool), byte(v.bits))
 	case Int, Uint, Float:
 		return binary.LittleEndian.AppendUint64(append(b, byte(v.kind)), v.bits)
+	case Months:
+		return appendParts(b, storedMonths, v)
 	case Time:
+		if v.variant == wallTime {
+			return appendParts(b, storedWallTime, v)
+		}
 		if ns, fits := v.nanoseconds(); fits && v.variant != localTime {
 			return binary.LittleEndian.AppendUint64(append(b, byte(Time)), uint64(ns))
 		}
@@ -42,6 +54,10 @@ func appendValue(b []byte, v Value) []byte {
 		}
 	}
 	return appendTagged(b, v)
+}
+
+func appendParts(b []byte, code byte, v Value) []byte {
+	return binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint64(append(b, code), v.bits), uint32(v.nanos))
 }
 
 func appendBytes(b []byte, kind Kind, text []byte) []byte {
@@ -114,6 +130,12 @@ func readValue(r *codec.Reader) Value {
 		r.Require(v.bits <= 1)
 	case Time:
 		v = timeValue(int64(r.Uint64()))
+	case storedWallTime:
+		v = Value{kind: Time, variant: wallTime, bits: r.Uint64(), nanos: int32(r.Uint32())}
+		r.Require(v.nanos >= 0 && v.nanos < 1e9)
+	case storedMonths:
+		v = Value{kind: Months, bits: r.Uint64(), nanos: int32(r.Uint32())}
+		r.Require(intervalValue(v.IntervalParts()).kind == Months)
 	case Int:
 		v.bits = r.Uint64()
 	case Uint:

@@ -113,7 +113,7 @@ func (a *aggregation) scheduleAt(id, c int32) {
 	g := a.groups.at(id)
 	at := a.cells.at(c)
 	w := &a.q.window
-	start, end := at.first, at.first+w.size
+	start, end := at.first, w.endOf(at.first)
 	if w.sessions() {
 		end = at.last + w.size
 	}
