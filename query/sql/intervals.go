@@ -33,18 +33,33 @@ func (b *binder) parseInterval(n *node, text string) *query.Expr {
 	if err != nil {
 		b.fail(n.at, "%v", err)
 	}
+	b.isNew = b.isNew || v.Kind() == query.Months
 	return b.constant(n, v)
 }
 
-// durationMs binds a constant interval, or the text of one.
-func (b *binder) durationMs(n *node, what string, leastMs int64) int64 {
+// constantInterval binds a constant interval, or the text of one.
+func (b *binder) constantInterval(n *node, what string) query.Value {
 	v := b.value(n, what)
 	if v.Kind() == query.String {
 		v = b.parseInterval(n, string(v.Text())).Value
 	}
-	if v.Kind() != query.Duration {
+	if v.Kind() != query.Duration && v.Kind() != query.Months {
 		b.fail(n.at, "%s must be an interval, such as INTERVAL '1 minute'", what)
-		return 1
+	}
+	return v
+}
+
+// needsFixedLength follows the name of what cannot have months.
+const needsFixedLength = " needs a fixed length, which months and years lack: write days, as in INTERVAL '30 days'"
+
+// durationMs binds a constant interval of a fixed length.
+func (b *binder) durationMs(n *node, what string, leastMs int64) int64 {
+	return b.durationMsOf(n, b.constantInterval(n, what), what, leastMs)
+}
+
+func (b *binder) durationMsOf(n *node, v query.Value, what string, leastMs int64) int64 {
+	if v.Kind() == query.Months {
+		b.fail(n.at, "%s"+needsFixedLength, what)
 	}
 	ms, whole := v.DurationMs()
 	if !whole || ms < leastMs || ms > query.WindowMsMax {

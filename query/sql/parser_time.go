@@ -6,7 +6,7 @@ import (
 	"ayder/query"
 )
 
-// units are those of INTERVAL 5 SECONDS, in the singular. query.ParseInterval refuses the longer ones by name.
+// units are those of INTERVAL 5 SECONDS, in the singular. query.ParseInterval refuses those above a year.
 var units = wordSet(`MICROSECOND MILLISECOND SECOND MINUTE HOUR DAY WEEK MONTH QUARTER YEAR DECADE CENTURY CENTURIE
 	MILLENNIUM MILLENNIA`)
 
@@ -54,5 +54,13 @@ func (p *parser) typedLiteral() *node {
 	return p.node(at, "cast", append([]*node{p.textLiteral(t.at, t.text)}, to...)...)
 }
 
-// inTimeZone reads what may follow an operand that begins at a byte.
-func (p *parser) inTimeZone(_ int, n *node) *node { return n }
+// inTimeZone reads what may follow an operand that begins at a byte. AT is not reserved: alone, it is an alias.
+func (p *parser) inTimeZone(at int, n *node) *node {
+	for p.sees("AT", "TIME", "ZONE") {
+		p.expect("AT", "TIME", "ZONE")
+		n = p.callOf(at, "timezone", p.primary(), n)
+	}
+	p.refuse("AT LOCAL is not supported, since a statement has no session: write AT TIME ZONE 'Europe/Berlin'",
+		"AT", "LOCAL")
+	return n
+}
