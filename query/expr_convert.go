@@ -28,6 +28,8 @@ func appendAsText(b []byte, v *Value) []byte {
 		return v.utc().AppendFormat(b, "2006-01-02 15:04:05.999999999")
 	case Duration:
 		return appendIntervalText(b, *v)
+	case Months:
+		return v.appendMonths(b)
 	case Decimal:
 		if !bytes.ContainsAny(v.text, "eE") && (v.Float() != 0 || v.text[0] != '-') {
 			return append(b, v.text...) // with the zeros at its end
@@ -150,11 +152,10 @@ var timeUnits = func() map[string]timeUnit {
 
 var (
 	errIntervalForm   = errors.New("an interval is written like '5 seconds', '1 hour 30 minutes' or '01:30:00'")
-	errIntervalMonths = errors.New("intervals of months and years are not supported, as their length varies: use days")
 	errIntervalLength = errors.New("the interval is too long")
 )
 
-// ParseInterval reads a Duration such as "1 minute", "1 hour 30 minutes", "1.5s" or "2 days 03:00:00". A number alone
+// ParseInterval reads one such as "1 month", "1 hour 30 minutes", "1.5s" or "2 days 03:00:00". A number alone
 // is seconds.
 func ParseInterval(text string) (Value, error) {
 	if len(text) > intervalBytesMax {
@@ -188,13 +189,14 @@ func (r *timeReader) intervalTerm(first bool) (Value, error) {
 	sign := r.sign()
 	count := r.number("", min(r.digits(), 18), 1e18)
 	unit, rest := timeUnit{nanos: 3600e9}, int64(0)
+	var fraction int64
 	if bytes.HasPrefix(r.left, []byte(":")) {
 		rest = r.number(":", 2, 59) * 60e9
 		if r.take(":") {
 			rest += r.number("", 2, 59)*1e9 + r.fraction()
 		}
 	} else {
-		fraction := r.fraction()
+		fraction = r.fraction()
 		r.left = bytes.TrimSpace(r.left)
 		after := bytes.TrimLeft(r.left, "abcdefghijklmnopqrstuvwxyz")
 		unit = timeUnits[string(r.left[:len(r.left)-len(after)])]
@@ -208,7 +210,7 @@ func (r *timeReader) intervalTerm(first bool) (Value, error) {
 	case r.failed || unit == timeUnit{}:
 		return unfit, errIntervalForm
 	case unit.months > 0:
-		return unfit, errIntervalMonths
+		return monthsTerm(sign*count, sign*fraction, unit.months)
 	case float64(count)*float64(unit.nanos) > timeMsMax*1e6:
 		return unfit, errIntervalLength
 	}

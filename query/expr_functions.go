@@ -271,11 +271,11 @@ func convertArgument(v *Value, want byte) (ok bool) {
 		*v, ok = v.toTime()
 		return ok
 	case 'd':
-		return v.kind == Duration
+		return v.isInterval()
 	case 'q':
-		return v.summable()
+		return v.isNumber() || v.isInterval()
 	case 'w':
-		return v.summable() || convertArgument(v, 't')
+		return v.isNumber() || v.isInterval() || convertArgument(v, 't')
 	case 'j':
 		return v.isArray()
 	case 'l':

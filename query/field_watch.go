@@ -25,6 +25,7 @@ const (
 var typeOfKind = [...]fieldType{
 	Bool: booleanField, Int: numberField, Uint: numberField, Float: numberField, Decimal: numberField,
 	Time: textField, Duration: textField, String: textField, Bytes: textField, JSON: nestedField,
+	Months: textField,
 }
 
 var fieldTypeNames = [fieldTypes]string{"missing or null", "a boolean", "a number", "text", "an array or object"}

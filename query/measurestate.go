@@ -68,6 +68,9 @@ func (v Value) asStored(buf *[]byte) Value {
 		*buf = v.appendDigits((*buf)[:0])
 		v.text, v.places = *buf, 0
 	}
+	if v.variant == zoneless {
+		v.variant = 0
+	}
 	return v
 }
 

@@ -30,6 +30,8 @@ type Select struct {
 
 	AllowedLatenessMs int64 // of a pipeline
 	TimeOptions       TimeOptions
+
+	ZoneRules []string // of all its time zones, sorted; a replay by other rules could repeat or miss rows
 }
 
 // Table is a topic or a pattern in a statement.

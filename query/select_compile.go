@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // Program is a compiled Select. It is immutable.
@@ -225,7 +226,7 @@ func (p *Program) windowsMeaning() meaning {
 	}
 	return meaning{
 		{"whether it aggregates, or is written in SQL", "SQL windows"},
-		{"the window's type or length", p.query.window.meaning()},
+		{"the window's type or length", p.query.window.meaning() + strings.Join(p.ZoneRules, " ")},
 		{"the window's time", p.WindowTime.Canonical()},
 		{"GROUP BY", fmt.Sprintf("%q", groups)},
 		{"the aggregates or their order", fmt.Sprintf("%q", calls)},
@@ -237,7 +238,7 @@ func (p *Program) windowsMeaning() meaning {
 func (p *Program) joinMeaning() meaning {
 	m := meaning{
 		{"whether it joins, or is written in SQL", "SQL join"},
-		{"the join's interval", fmt.Sprint(p.Join.SizeMs)},
+		{"the join's interval", fmt.Sprint(p.Join.SizeMs) + strings.Join(p.ZoneRules, " ")},
 	}
 	for i, side := range p.Join.Sides {
 		l := p.layouts[i]

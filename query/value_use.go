@@ -124,6 +124,8 @@ func explain(e *Expr, v *Value, want byte) string {
 		}
 	}
 	switch form := formOf(v); {
+	case want == 't' && v.variant == wallTime:
+		return shown + " is a local time, not an instant: leave out AT TIME ZONE, and write TUMBLE(time, size, zone)"
 	case want == 't' && form != inMilliseconds:
 		return shown + " " + form.advice(name)
 	case want == 't' && v.isNumber():

@@ -389,6 +389,8 @@ func (b *builder) addWindow() texts {
 	if b.joinTimes != nil {
 		b.use("window of a join")
 		at = pick(b.rng, b.joinTimes...)
+	} else if !b.data.portable && b.oneIn(5) {
+		return b.addCalendarWindow(b.column(b.streams[0], "born"))
 	} else if b.oneIn(8) {
 		b.use("window before 1970")
 		at, unit = b.column(b.streams[0], "born"), 86_400_000

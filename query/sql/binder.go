@@ -249,6 +249,7 @@ func (b *binder) apply(n *node, op string, args ...*query.Expr) *query.Expr {
 		return b.null(n.at)
 	}
 	b.outdatedIf(query.CheckTimeConstants(e))
+	b.noteCalendar(e)
 	bytes := 0
 	for _, arg := range args {
 		if !isConstant(arg) {

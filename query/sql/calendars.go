@@ -17,9 +17,12 @@ func (b *binder) noteCalendar(e *query.Expr) {
 }
 
 func (b *binder) noteZone(zone *query.Expr) {
-	_, err := query.ZoneRules(zone)
+	rules, err := query.ZoneRules(zone)
 	if mistake, ok := errors.AsType[*query.ExprError](err); ok {
 		b.fail(mistake.At, "%s", mistake.Message)
+	}
+	if i, found := slices.BinarySearch(b.plan.ZoneRules, rules); !found {
+		b.plan.ZoneRules = slices.Insert(b.plan.ZoneRules, i, rules)
 	}
 	b.isNew = true
 }

@@ -184,6 +184,8 @@ func (b *binder) joinInterval(j *query.IntervalJoin, on []*query.Expr) {
 	}
 	at := b.syntax.tables[1].on.at
 	switch {
+	case best == nil && slices.ContainsFunc(on, hasMonths):
+		b.fail(at, "the interval of a join"+needsFixedLength)
 	case best == nil:
 		b.fail(at, "a join without a time interval is not supported: add AND %s BETWEEN %s - INTERVAL '1 minute' AND "+
 			"%[2]s + INTERVAL '1 minute' to ON, or write JOIN TABLE to look up a compacted topic",

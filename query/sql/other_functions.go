@@ -32,6 +32,13 @@ var otherFunctions = func() map[string]string {
 		{"to_date str_to_date parse_timestamp", "write strptime(text, '%d/%m/%Y')"},
 		{"from_unixtime timestamp_seconds", "write to_timestamp(seconds)"},
 		{"unix_timestamp to_unixtime", "write epoch(time)"},
+		{"convert_tz convert_timezone", "write time AT TIME ZONE 'Europe/Berlin'"},
+		{"from_utc_timestamp to_utc_timestamp at_timezone with_timezone", "write time AT TIME ZONE 'Europe/Berlin'"},
+		{"add_months timestampadd dateadd adddate date_sub subdate", "write time + INTERVAL '1 month', or with -"},
+		{"make_interval to_months to_quarters to_years", "write INTERVAL '1 month', or INTERVAL (n) MONTHS"},
+		{"timestampdiff months_between age", "write date_diff('month', from, to), which counts the months that begin"},
+		{"last_day", "write date_trunc('month', time) + INTERVAL '1 month' - INTERVAL '1 day'"},
+		{"date_bin", "write time_bucket(interval, time, origin)"},
 		{"any some", "write IN (...)"},
 		{"row struct_pack list_value", "name each value by itself"},
 	} {

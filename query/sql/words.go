@@ -70,7 +70,6 @@ var refusals = map[string]string{
 	"WITH CUBE":       noGroupingSets,
 	"INTO":            "SELECT INTO is not supported: write CREATE PIPELINE name INTO topic AS SELECT ...",
 	"COLLATE":         "COLLATE is not supported: to ignore case, write lower(text) or ILIKE",
-	"AT TIME":         "AT TIME ZONE is not supported: all times are in UTC",
 	"SIMILAR":         noRegexp,
 	"GLOB":            noRegexp,
 	"REGEXP":          noRegexp,

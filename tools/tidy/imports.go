@@ -138,7 +138,7 @@ var arrows = map[string][]string{
 	},
 	"query": {
 		"internal/codec", "internal/jsonscan", "internal/strictjson", "internal/textfile", "internal/typo",
-		"internal/portablemath",
+		"internal/portablemath", "internal/zones",
 	},
 	"query/schema":         {"query", "internal/jsonscan", "internal/textfile"},
 	"query/sql":            {"query", "internal/typo"},
