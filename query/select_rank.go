@@ -224,22 +224,24 @@ func (r *ranking) dropSurplus(wanted, bytesMax int) {
 
 func (r *ranking) compare(a, b []Value) int {
 	for i := range r.order {
-		k := &r.order[i]
-		v, w := &a[i], &b[i]
-		switch vNull, wNull := v.kind <= Null, w.kind <= Null; {
-		case vNull && wNull:
-		case vNull || wNull:
-			if vNull == k.NullsFirst {
-				return -1
-			}
-			return 1
-		default:
-			if order := k.compare(v, w); order != 0 {
-				return order
-			}
+		if order := r.order[i].compareAny(&a[i], &b[i]); order != 0 {
+			return order
 		}
 	}
 	return 0
+}
+
+// compareAny is compare for values that may be null.
+func (k *SortKey) compareAny(v, w *Value) int {
+	switch vNull, wNull := v.kind <= Null, w.kind <= Null; {
+	case !vNull && !wNull:
+		return k.compare(v, w)
+	case vNull == wNull:
+		return 0
+	case vNull == k.NullsFirst:
+		return -1
+	}
+	return 1
 }
 
 // finish returns the result, and starts over.

@@ -52,6 +52,18 @@ func (s *selectUses) ranksOf(p *Program, e *Expr) *rankCounts {
 	return c
 }
 
+// ranksOfKey is for the i-th term of an order. It is nil if that has only one type.
+func (s *selectUses) ranksOfKey(p *Program, order []SortKey, i int) *rankCounts {
+	e := order[i].Expr
+	if e.Op == OpMeta && e.Name != MetaKey {
+		return nil
+	}
+	ranks := s.ranksOf(p, e)
+	ranks.asText = order[i].asText
+	ranks.breaksTies = order[0].Expr != e
+	return ranks
+}
+
 // passesField reports whether a value of e may be that of a field, unchanged.
 func (p *Program) passesField(e *Expr) bool {
 	switch e.Op {
@@ -109,14 +121,10 @@ func (p *Program) newCalculator(values []Value, slot func(leaf *Expr) int, count
 
 // sortKey compiles the i-th term of ORDER BY.
 func (c *calculator) sortKey(p *Program, i int) func() *Value {
-	e := p.Order[i].Expr
-	value := c.value(e)
-	if e.Op == OpMeta && e.Name != MetaKey { // it has one type
+	value, ranks := c.value(p.Order[i].Expr), c.uses.ranksOfKey(p, p.Order, i)
+	if ranks == nil {
 		return value
 	}
-	ranks := c.uses.ranksOf(p, e)
-	ranks.asText = p.Order[i].asText
-	ranks.breaksTies = p.Order[0].Expr != e
 	return func() *Value {
 		v := value()
 		ranks.note(v)
