@@ -15,7 +15,8 @@ var fuzzLeaves = strings.Split(`null true 0 1 -1 2 38 -400 2147483648 9223372036
 	`0.99999999999999999999999999999999999999 1e308 5e-324 -2.5e0 8640000000000000 4000000 "" "a" "é%_" "\ud800" `+
 	`"1e5" "-.5" "2024-02-29" "1h" [] [1,"a",null] {"a":1} @"9999-12-31T23:59:59.999999999" @"0000-01-01" `+
 	`~"1us" ~"-1.5s" ~"99999999d" ~"0s" '' '%' '%a%' '_' '(a*)|\b' 'g' '\1\0' 'year' 'week' 'microsecond' 'epoch' `+
-	`'decimal' 'hugeint' 'tinyint' 'float' 'varchar' 'date' 'interval' 'timestamp' 'bool' '%c%n%z%j%b%p%G' '%y%I'`, " ")
+	`'decimal' 'hugeint' 'tinyint' 'float' 'varchar' 'date' 'interval' 'timestamp' 'bool' '%c%n%z%j%b%p%G' '%y%I' `+
+	`'json' '$.a[0]' '/a/1' "{\"a\":[1,{}]}" [[],{"a":[null]}]`, " ")
 
 // fuzzExpr builds an expression from choices. Its own text is one more leaf.
 type fuzzExpr struct {
@@ -99,6 +100,11 @@ func TestExpressionsHaveLimitsForEachRow(t *testing.T) {
 		`(regexp_replace (left "long" 1000000) 'a*b|a' '' 'g')`,
 		`(regexp_matches "long" '(a|b){100}c')`,
 		`(trim "long" (|| (replace "long" 'a' 'b') 'a'))`,
+		`(list_value ` + strings.Repeat(`"long" `, 20) + `)`,
+		`(json_object 'a' (lpad '' 16000000 "\u0001"))`,
+		`(list_concat ` + strings.Repeat(`(string_split "long" '') `, 3) + `)`,
+		`(array_to_string (string_split (left "long" 100) '') "long")`,
+		`(json_extract (concat (lpad '' 100 '[') '"' "long" '"' (lpad '' 100 ']')) (rpad '$' 301 '[0]'))`,
 		`(like "long" (concat '%' (left "long" 10000) 'b'))`,
 	} {
 		e := readExpr(text)
@@ -124,6 +130,17 @@ func TestExpressionsHaveLimitsForEachRow(t *testing.T) {
 	for _, text := range []string{`(lpad 'a' 1000000 'b')`, `(regexp_matches (lpad '' 4000 'a') 'a{900}b')`} {
 		if _, folded := Fold(readExpr(text)); folded {
 			t.Errorf("%s was folded", text)
+		}
+	}
+}
+
+// What is built must stay JSON that a scanner takes, or a state with it could not be loaded.
+func TestListsAreNoDeeperThanMessages(t *testing.T) {
+	for depth, want := range map[int]string{9_999: "[[[", 10_000: "unusable"} {
+		e := readExpr(`(list_value [])`)
+		e.Args[0].Value = JSONValue([]byte(strings.Repeat("[", depth) + strings.Repeat("]", depth)))
+		if got := newExprRun(e, everyLeaf).outcome(); !strings.HasPrefix(got, want) {
+			t.Errorf("around %d levels, a list is %.20s", depth, got)
 		}
 	}
 }

@@ -38,6 +38,7 @@ type calculator struct {
 	overlong bool // a row's texts have exceeded textsMax
 	looked   int  // bytes, for this row
 	workMax  int
+	fault    fault // of the function that has just failed, if it has a why
 
 	// For reuse.
 	canonical [2]canonicalizer
@@ -156,11 +157,31 @@ func (c *calculator) keep(texts []byte) []byte {
 // text is keep for a text of any length.
 func (c *calculator) text(texts []byte) Value {
 	if len(texts) > c.textsMax {
-		c.overlong = true
-		c.looked += c.workMax + 1 // or each function of the row might make as much in vain
+		c.refuseTexts()
 		return unfit
 	}
 	return StringValue(c.keep(texts))
+}
+
+// refuseTexts notes that the row's texts exceed their limit.
+func (c *calculator) refuseTexts() {
+	c.overlong = true
+	c.looked += c.workMax + 1 // or each function of the row might make as much in vain
+}
+
+// fault is a value for which a function has no result, although its arguments have the right types.
+type fault struct {
+	value       Value
+	why         string
+	convertible bool // it lacks only a conversion
+}
+
+// blame returns unfit. Unlike other failures of a function, these fail a query if they are more than odd ones.
+func (c *calculator) blame(f fault) Value {
+	if c.looked <= c.workMax { // else it is not the value's fault
+		c.fault = f
+	}
+	return unfit
 }
 
 // Fold is the value of a checked expression whose leaves are all constants. It owns its memory. An expression that is

@@ -117,9 +117,29 @@ func init() {
 
 		"base64_decimal": {takes: "si", eval: evalBase64Decimal},
 
-		"member":        {takes: "ak", eval: evalMember},
-		"array_length":  {takes: "j", eval: evalLength},
-		"list_contains": {takes: "ja", eval: evalContains},
+		"member":          {takes: "ak", eval: evalMember},
+		"any":             {takes: "aj", nulls: true, eval: evalAny},
+		"array_length":    {takes: "j", eval: evalLength},
+		"array_to_string": {takes: "js", eval: evalArrayToString},
+		"list_value":      {takes: "|a...", nulls: true, eval: evalListValue},
+		"list_concat":     {takes: "j...", nulls: true, eval: evalListConcat},
+		"list_contains":   {takes: "ja", eval: evalContains},
+		"list_slice":      {takes: "lii", eval: evalSlice},
+		"list_sum":        {takes: "j", eval: listTotal(measureSum)},
+		"list_avg":        {takes: "j", eval: listTotal(measureAvg)},
+		"list_min":        {takes: "j", eval: listExtreme(-1)},
+		"list_max":        {takes: "j", eval: listExtreme(1)},
+		"string_split":    {takes: "ss", eval: evalStringSplit},
+
+		"json":                extraction("a", (*calculator).compactValueOf),
+		"json_extract":        extraction("ak", (*calculator).valueOf),
+		"json_extract_string": extraction("ak", (*calculator).textOf),
+		"json_value":          extraction("ak", (*calculator).scalarOf),
+		"json_keys":           extraction("a|k", (*calculator).keysOf),
+		"json_array_length":   extraction("a|k", (*calculator).arrayLengthOf),
+		"json_valid":          {takes: "a", eval: evalJSONValid},
+		"json_object":         {takes: "|a...", nulls: true, prepare: prepareJSONObject},
+		"to_json":             {takes: "a", eval: evalToJSON},
 	}
 	addTimeFunctions()
 	for alias, name := range map[string]string{
@@ -135,7 +155,8 @@ func init() {
 // FunctionNames lists the functions that are called by name, sorted.
 func FunctionNames() []string {
 	operators := []string{
-		"and", "or", "not", "is null", "is distinct from", "in", "like", "ilike", "case", "cast", "neg", "member",
+		"and", "or", "not", "is null", "is distinct from", "in", "like", "ilike", "case", "cast", "neg",
+		"member", "any",
 	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(functions)), func(name string) bool {
 		return name[0]-'a' >= 26 || slices.Contains(operators, name)
@@ -188,28 +209,35 @@ func (c *calculator) call(e *Expr) func() *Value {
 		}
 		u.values++
 		if result = eval(c, args); result.kind == Missing {
-			u.noteFailure(e, args, times != 0)
+			u.noteFailure(e, args, times != 0, c.fault)
+			c.fault = fault{}
 			return c.refuse(e)
 		}
 		return &result
 	}
 }
 
-// noteFailure is for a function that has no result. Only that of a conversion says that its argument does not fit.
-func (u *use) noteFailure(e *Expr, args []Value, toTime bool) {
-	v := &args[0]
+// noteFailure is for a function that has no result. Only a fault, or the failure of a conversion, says that its
+// argument does not fit.
+func (u *use) noteFailure(e *Expr, args []Value, toTime bool, f fault) {
 	switch {
+	case f.why != "":
+		u.refuseFor(e, &f.value, f.why)
+		if f.convertible {
+			u.convertible++
+		}
 	case e.Op == "strptime":
-		u.refuseFor(e, v, "does not have the format "+shownConstant(e.Args[1])+": try_strptime takes it for NULL")
+		format := shownConstant(e.Args[1])
+		u.refuseFor(e, &args[0], "does not have the format "+format+": try_strptime takes it for NULL")
 	case e.Op != "cast":
 	case toTime:
 		first := u.reason
-		u.refuse(e.Args[0], v, 't')
+		u.refuse(e.Args[0], &args[0], 't')
 		if u.reason != first {
 			u.blamed = e
 		}
 	default:
-		u.refuseFor(e, v, "cannot be converted: TRY_CAST takes it for NULL")
+		u.refuseFor(e, &args[0], "cannot be converted: TRY_CAST takes it for NULL")
 	}
 }
 

@@ -61,7 +61,7 @@ func countItems(array []byte) (n int64) {
 
 // itemAt finds an element of any item. The first is 0, and the last -1.
 func itemAt(in []byte, index int64) []byte {
-	if in[0] != '[' {
+	if in == nil || in[0] != '[' {
 		return nil
 	}
 	if index < 0 {
@@ -78,7 +78,7 @@ func itemAt(in []byte, index int64) []byte {
 
 // itemNamed finds a member of any item. If it occurs twice the last one wins, as it does in a message.
 func itemNamed(in, name []byte) (found []byte) {
-	if in[0] != '{' {
+	if in == nil || in[0] != '{' {
 		return nil
 	}
 	for quoted, item := range members(in) {

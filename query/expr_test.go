@@ -191,6 +191,8 @@ var usualExpressions = []string{
 	`(> (* 123456789012 0.908) 1000)`, `(> "2024-03-10T08:00:00Z" '2024-03-01')`, `(>= (hour 1710057600000) 8)`,
 	`(= (lower "Berlin") 'berlin')`, `(= (|| 17 'x') '17x')`, `(> (cast "17" 'integer') 5)`, `(> (ln 17) 2)`,
 	`(is-null (date_trunc 'hour' @"2024-03-10 08:10"))`, `(list_contains ["a","b"] 'b')`,
+	`(= (member {"a":1,"b":"x\n"} 'b') 'x')`, `(= (json_extract_string "{\"a\":[1,2]}" '$.a[1]') '2')`,
+	`(is-null (json_object 'a' 19.99 'b' (list_value "x" [1])))`, `(any "b" (string_split 'a,b' ','))`,
 }
 
 func TestUsualExpressionsDoNotAllocate(t *testing.T) {

@@ -5,8 +5,6 @@ import (
 	"math"
 	"unicode"
 	"unicode/utf8"
-
-	"ayder/internal/jsonscan"
 )
 
 // Positions in text count code points. A byte that is not UTF-8 counts as one.
@@ -55,24 +53,7 @@ func evalContains(c *calculator, args []Value) Value {
 		}
 		return BoolValue(bytes.Contains(text, wanted.text))
 	}
-	var field comparand
-	for item, i := c.scan.Element(text, 0); item != nil; item, i = c.scan.Element(text, i) {
-		v, mark := StringValue(nil), len(c.texts)
-		if item[0] == '"' {
-			v.text = c.keep(jsonscan.AppendText(c.texts, item[1:len(item)-1]))
-		} else {
-			v = jsonValue(item)
-		}
-		same := c.same(&field, &v, &field, wanted)
-		c.texts = c.texts[:mark]
-		if same {
-			return BoolValue(true)
-		}
-		if !c.spend(len(wanted.text)) {
-			return unfit
-		}
-	}
-	return BoolValue(false)
+	return c.hasElement(text, wanted)
 }
 
 func caseMapper(mapping func(rune) rune) evalFunc {
