@@ -16,6 +16,18 @@ const (
 	measureArgMax
 	measureQuantile
 	measureLag
+	measureQuantileCont
+	measureQuantileDisc
+	measureVarSamp
+	measureVarPop
+	measureStddevSamp
+	measureStddevPop
+	measureFirst
+	measureLast
+	measureList
+	measureStringAgg
+	measureDistinctList
+	measureDistinctStringAgg
 )
 
 var measureNames = map[string]measureOp{
@@ -25,7 +37,11 @@ var measureNames = map[string]measureOp{
 // callNames are the measures that only SQL has.
 var callNames = map[string]measureOp{
 	"count_distinct": measureCountDistinct, "arg_min": measureArgMin, "arg_max": measureArgMax,
-	"approx_quantile": measureQuantile, "lag": measureLag,
+	"approx_quantile": measureQuantile, "quantile_cont": measureQuantileCont, "quantile_disc": measureQuantileDisc,
+	"var_samp": measureVarSamp, "var_pop": measureVarPop,
+	"stddev_samp": measureStddevSamp, "stddev_pop": measureStddevPop,
+	"lag": measureLag, "first": measureFirst, "last": measureLast, "list": measureList, "string_agg": measureStringAgg,
+	"list_distinct": measureDistinctList, "string_agg_distinct": measureDistinctStringAgg,
 }
 
 // ranks reports whether op keeps one of the values.
@@ -44,8 +60,16 @@ func (op measureOp) sign() int {
 
 // keepsValues reports whether op may keep a copy of its arguments.
 func (op measureOp) keepsValues() bool {
-	return op.ranks() || op == measureCountDistinct || op == measureArgMin || op == measureArgMax || op == measureLag
+	return op.passesValue() || op.lists() || op == measureCountDistinct
 }
+
+// passesValue reports whether the result of op is one of the values.
+func (op measureOp) passesValue() bool {
+	return op.sign() != 0 || op == measureFirst || op == measureLast || op == measureLag
+}
+
+// lists reports whether the result of op has all the values.
+func (op measureOp) lists() bool { return op >= measureList && op <= measureDistinctStringAgg }
 
 // measure is compiled.
 type measure struct {
@@ -59,10 +83,13 @@ type measure struct {
 	asText    bool                 // it ranks times in text as other text
 	onMisrank func(v, best *Value) // see countMisranksByGroup; nil in a query
 
-	fromSQL  bool
-	rank     int     // of arg_min and arg_max: the place of the value to rank by
-	fraction float64 // of approx_quantile
-	back     int32   // of lag
+	fromSQL   bool
+	rank      int       // the place of the last argument: for arg_min and arg_max, the value to rank by
+	fraction  float64   // of a quantile
+	back      int32     // of lag
+	separator string    // of string_agg
+	order     []SortKey // of first, last and the lists
+	keys      []int     // the places of its values
 }
 
 // newCallMeasure compiles an aggregate of a Select. places are the slots of its arguments.
@@ -74,9 +101,16 @@ func newCallMeasure(call *AggregateCall, places []int) measure {
 	if !known {
 		panic("bug: no aggregate is called " + call.Name)
 	}
-	m := measure{op: op, place: -1, name: call.Text, fromSQL: true, fraction: call.Fraction, back: int32(call.Back)}
+	m := measure{
+		op: op, place: -1, name: call.Text, fromSQL: true,
+		fraction: call.Fraction, back: int32(call.Back), separator: call.Separator,
+	}
 	if len(places) > 0 {
 		m.place, m.rank = places[0], places[len(places)-1]
+	}
+	for i, k := range call.Order {
+		k.asText = k.Expr.isCastToText()
+		m.order, m.keys = append(m.order, k), append(m.keys, places[1+i])
 	}
 	m.asText = op.sign() != 0 && len(call.Args) > 0 && call.Args[len(call.Args)-1].isCastToText()
 	return m
@@ -87,11 +121,15 @@ func (m *measure) accepts(v *Value) bool {
 	switch m.op {
 	case measureSum, measureAvg:
 		return v.summable()
-	case measureQuantile:
-		return v.isNumber() && !math.IsInf(v.Float(), 0)
+	case measureQuantileCont, measureQuantileDisc:
+		return v.kind == Duration || v.fitsFloat()
+	case measureQuantile, measureVarSamp, measureVarPop, measureStddevSamp, measureStddevPop:
+		return v.fitsFloat()
 	}
 	return true
 }
+
+func (v *Value) fitsFloat() bool { return v.isNumber() && !math.IsInf(v.Float(), 0) }
 
 // accumulator is one measure of one group. The zero value has seen nothing.
 //

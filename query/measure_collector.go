@@ -17,7 +17,8 @@ type collector interface {
 	// merge adds one cell to another. It may change from, which is cleared next.
 	merge(into, from int32, m *measure)
 	clear(c int32)
-	// result is the measure over some cells. It is valid until they change, and they may be added to afterwards.
+	// result is the measure over some cells, or unfit if that is too large. It is valid until they change, or until the
+	// next result. They may be added to afterwards.
 	result(cells []int32, m *measure) Value
 	// work is what a cell adds to the cost of a result over several, as bytes that could have been read instead.
 	work(c int32) int
@@ -52,6 +53,16 @@ func newCollector(op measureOp) collector {
 		return new(quantiles)
 	case measureLag:
 		return &lags{newKeptRows()}
+	case measureQuantileCont, measureQuantileDisc:
+		return new(exactQuantiles)
+	case measureVarSamp, measureVarPop, measureStddevSamp, measureStddevPop:
+		return new(variances)
+	case measureFirst, measureLast:
+		return &ends{orderedRows{newKeptRows()}}
+	case measureList, measureStringAgg:
+		return &valueLists{orderedRows: orderedRows{newKeptRows()}}
+	case measureDistinctList, measureDistinctStringAgg:
+		return newDistinctLists()
 	}
 	return nil
 }

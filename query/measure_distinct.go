@@ -3,6 +3,7 @@ package query
 import (
 	"bytes"
 	"encoding/binary"
+	"iter"
 	"math/bits"
 	"slices"
 
@@ -18,6 +19,8 @@ type distinctSets struct {
 	sets    paged[distinctSet] // by cell
 	members keyTable[member]
 	keys    arena
+
+	hasNulls bool // null may be a member
 
 	key       []byte // of the value at hand
 	canonical canonicalizer
@@ -50,10 +53,16 @@ func (s *distinctSets) grow() { s.sets.push(distinctSet{tag: s.sets.len, head: n
 
 func (s *distinctSets) add(c int32, m *measure, values []Value, _ uint64) {
 	if v := &values[m.place]; v.kind > Null {
-		s.key = s.canonical.appendKey(s.key[:0], v)
-		s.insert(s.sets.at(c), s.key)
+		s.addValue(c, v)
 	}
 }
+
+func (s *distinctSets) addValue(c int32, v *Value) {
+	s.key = s.canonical.appendKey(s.key[:0], v)
+	s.insert(s.sets.at(c), s.key)
+}
+
+func (s *distinctSets) keyOf(id int32) []byte { return s.keys.get(s.members.at(id).key) }
 
 // insert adds a key, which is not in the arena, unless the set has it.
 func (s *distinctSets) insert(set *distinctSet, key []byte) (isNew bool) {
@@ -119,34 +128,46 @@ func (s *distinctSets) result(cells []int32, _ *measure) Value {
 	if len(cells) == 1 {
 		return IntValue(int64(s.sets.at(cells[0]).count))
 	}
-	return IntValue(s.union(cells))
+	var count int64
+	for range s.union(cells) {
+		count++
+	}
+	return IntValue(count)
 }
 
-// union counts the keys of several sets. It notes one member with each key in seen, which is a hash table with linear
+// union yields one member for each key of some sets. It notes those in seen, which is a hash table with linear
 // probing. That holds a member's index plus one, and 0 where it is empty.
-func (s *distinctSets) union(cells []int32) (count int64) {
-	var all uint
-	for _, c := range cells {
-		all += uint(s.sets.at(c).count)
-	}
-	size := 1 << bits.Len(all+all/4)
-	s.seen = slices.Grow(s.seen[:0], size)[:size]
-	clear(s.seen)
-	for _, c := range cells {
-		set := s.sets.at(c)
-		for id := set.head; id != none; id = s.members.at(id).next {
-			key := s.keys.get(s.members.at(id).key)
-			at := int(s.members.hashOf(id)^set.salt()) & (size - 1)
-			for s.seen[at] != 0 && !bytes.Equal(key, s.keys.get(s.members.at(s.seen[at]-1).key)) {
-				at = (at + 1) & (size - 1)
-			}
-			if s.seen[at] == 0 {
-				s.seen[at] = id + 1
-				count++
+func (s *distinctSets) union(cells []int32) iter.Seq[int32] {
+	return func(yield func(int32) bool) {
+		var all uint
+		for _, c := range cells {
+			all += uint(s.sets.at(c).count)
+		}
+		size := 1 << bits.Len(all+all/4)
+		s.seen = slices.Grow(s.seen[:0], size)[:size]
+		clear(s.seen)
+		for _, c := range cells {
+			set := s.sets.at(c)
+			for id := set.head; id != none; id = s.members.at(id).next {
+				if s.seesFirst(id, s.members.hashOf(id)^set.salt()) && !yield(id) {
+					return
+				}
 			}
 		}
 	}
-	return count
+}
+
+// seesFirst notes a member in seen, unless one with its key is there.
+func (s *distinctSets) seesFirst(id int32, hash uint32) bool {
+	key, mask := s.keyOf(id), len(s.seen)-1
+	at := int(hash) & mask
+	for ; s.seen[at] != 0; at = (at + 1) & mask {
+		if bytes.Equal(key, s.keyOf(s.seen[at]-1)) {
+			return false
+		}
+	}
+	s.seen[at] = id + 1
+	return true
 }
 
 func (s *distinctSets) work(c int32) int {
@@ -156,7 +177,7 @@ func (s *distinctSets) work(c int32) int {
 func (s *distinctSets) take(c int32, other collector, from int32) {
 	old := other.(*distinctSets)
 	for id := old.sets.at(from).head; id != none; id = old.members.at(id).next {
-		s.insert(s.sets.at(c), old.keys.get(old.members.at(id).key))
+		s.insert(s.sets.at(c), old.keyOf(id))
 	}
 }
 
@@ -178,8 +199,7 @@ func (s *distinctSets) firstMember(c int32) int32 { return s.sets.at(c).head }
 
 // appendMember encodes the value that its key is.
 func (s *distinctSets) appendMember(b []byte, _, id int32) (_ []byte, next int32) {
-	m := s.members.at(id)
-	return append(b, s.keys.get(m.key)...), m.next
+	return append(b, s.keyOf(id)...), s.members.at(id).next
 }
 
 func (s *distinctSets) lacksMembers() bool { return s.unloaded > 0 }
@@ -189,7 +209,7 @@ func (s *distinctSets) restoreMember(r *codec.Reader, scan *jsonscan.Scanner, c 
 	written := *r
 	v := readCheckedValue(r, scan)
 	s.key = appendGroupKey(s.key[:0], v)
-	r.Require(v.kind > Null && bytes.Equal(s.key, written.Bytes(uint64(written.Len()-r.Len()))))
+	r.Require((v.kind > Null || s.hasNulls) && bytes.Equal(s.key, written.Bytes(uint64(written.Len()-r.Len()))))
 	r.Require(!r.Failed() && s.insert(s.sets.at(c), s.key))
 	s.unloaded--
 }

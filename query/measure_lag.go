@@ -30,7 +30,7 @@ func (s *lags) result(cells []int32, m *measure) Value {
 			for range list.count - 1 - back {
 				id = s.rows.at(id).next
 			}
-			return s.value(id)
+			return shownValue(s.text(id))
 		}
 		back -= list.count
 	}

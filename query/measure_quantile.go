@@ -144,8 +144,7 @@ func (d *distribution) quantile(fraction float64) Value {
 	if n == 0 {
 		return NullValue()
 	}
-	// The product is rounded by itself on every processor. It may then be too large in its last digit: 100 × 0.07 is.
-	rank := max(math.Ceil(float64(n*fraction)*(1-0x1p-50))-1, 0)
+	rank := discreteRank(n, fraction)
 	if d.sketch != nil {
 		return FloatValue(d.sketch.at(rank))
 	}
@@ -182,12 +181,9 @@ func (q *quantiles) add(c int32, m *measure, values []Value, _ uint64) {
 	if !m.accepts(v) {
 		return
 	}
-	f, d := v.Float(), q.cells.at(c)
-	if f == 0 { // also -0, which would come before or after it by chance
-		f = 0
-	}
+	d := q.cells.at(c)
 	q.count(d, -1)
-	d.add(f)
+	d.add(withoutNegativeZero(v.Float()))
 	q.count(d, 1)
 }
 

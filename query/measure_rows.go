@@ -43,13 +43,15 @@ func (s *keptRows) kept() *keptRows { return s }
 
 func (s *keptRows) text(id int32) []byte { return s.texts.get(s.rows.at(id).text) }
 
-// value is the first of a row's values.
-func (s *keptRows) value(id int32) Value {
-	r := codec.NewReader(s.text(id))
-	if v := readValue(&r); v.kind != Missing {
-		return v
+// shownValue is the last of a row's values.
+func shownValue(row []byte) (v Value) {
+	for r := codec.NewReader(row); r.Len() > 0; {
+		v = readValue(&r)
 	}
-	return NullValue()
+	if v.kind == Missing {
+		return NullValue()
+	}
+	return v
 }
 
 // push adds a row, which is not in the arena, to the end of a list.

@@ -34,9 +34,12 @@ func newInputStage(r *selectRow) *inputStage {
 	for i, call := range p.Aggregates {
 		for j, arg := range call.Args {
 			in := groupInput{value: &r.values[p.arguments[i][j]], expr: arg}
-			if m := &p.query.measures[i]; !m.op.keepsValues() {
+			switch m := &p.query.measures[i]; {
+			case !m.op.keepsValues():
 				in.measure, in.use = m, counts.useOf(arg, 'n')
-			} else if j == len(call.Args)-1 && slices.Index(counts.ofMeasures, counts.ofMeasures[i]) == i {
+			case j > 0 && j <= len(m.order):
+				in.ranks = counts.ranksOfKey(p, m.order, j-1)
+			case j == len(call.Args)-1 && slices.Index(counts.ofMeasures, counts.ofMeasures[i]) == i:
 				in.ranks = counts.ofMeasures[i] // once for all that rank by it
 			}
 			s.inputs = append(s.inputs, in)

@@ -200,9 +200,14 @@ func (t *total) quotient(n uint64) (v Value, fits bool) {
 		}
 		return DurationValue(seconds.Int64(), rest.Int64()/1e9), true
 	}
+	return FloatValue(roundedQuotient(parts, divisor.Mul(divisor, one))), true
+}
+
+// roundedQuotient rounds once.
+func roundedQuotient(dividend, divisor *big.Int) float64 {
 	var x, y, quotient big.Float
-	f, _ := quotient.SetPrec(53).Quo(x.SetInt(parts), y.SetInt(divisor.Mul(divisor, one))).Float64() // rounded once
-	return FloatValue(f), true
+	f, _ := quotient.SetPrec(53).Quo(x.SetInt(dividend), y.SetInt(divisor)).Float64()
+	return f
 }
 
 // smallQuotient divides an exact number by n, if a power of ten makes both of them integers that a float64 holds. The

@@ -22,6 +22,7 @@ type use struct {
 	doubtful    int // numbers that were taken for relative times, but look like dates
 
 	doubtsDays bool // it makes times of a field, which relative ones have little need of
+	exceeded   bool // a result was beyond a limit, which fails a query however rare it is
 
 	blamed *Expr
 	reason string // with an example and what to write
@@ -44,6 +45,13 @@ func (u *use) refuseFor(blamed *Expr, v *Value, why string) {
 	if u.refused == 0 {
 		u.blamed, u.reason = blamed, example(v)+" "+why
 	}
+	u.refused++
+}
+
+// exceed counts a result that is beyond a limit.
+func (u *use) exceed(blamed *Expr, why string) {
+	u.blamed, u.reason = blamed, why
+	u.exceeded = true
 	u.refused++
 }
 
@@ -82,6 +90,8 @@ func (u *use) noteTime(e *Expr, v *Value, usable bool) {
 func (u *use) check() error {
 	switch {
 	case u.blamed == nil:
+	case u.exceeded:
+		return exprError(u.blamed, "%s is too large: %s", u.blamed.Text, u.reason)
 	case u.refused+u.doubtful >= u.values:
 		return exprError(u.blamed, "no value of %s is usable: %s", u.blamed.Text, u.reason)
 	case areMany(u.convertible, u.values):
