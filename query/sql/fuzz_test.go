@@ -21,6 +21,10 @@ var fuzzSeeds = []string{
 	`SELECT count(DISTINCT a) FILTER (WHERE b), approx_quantile(a, 0.5), arg_max(a, EXTRACT(hour FROM at)) /* c */
 		FROM t GROUP BY SESSION(_time, '5 minutes'), substring(s FROM 2 FOR 1); -- d`,
 	`DROP PIPELINE "p"`,
+	`SELECT [a, ARRAY[b, 1]][2:][-1], {'a': x, b: struct_pack(c := 1, d)}.b, j->'a'->>0::int, j::json->'$.a[#-1]'
+		FROM t WHERE a = ANY (b) AND a NOT IN string_split(s[:2], ',') OR a <> ALL ([$1]) OR array[1] IN json(j)`,
+	`SELECT list(DISTINCT a ORDER BY a DESC), string_agg(a, $1 ORDER BY b NULLS FIRST) FILTER (WHERE c), any_value(a),
+		percentile_disc(0.5) WITHIN GROUP (ORDER BY a), stddev(a), bool_or(b) FROM "t.*" GROUP BY TUMBLE(at, '1 hour')`,
 }
 
 // checkParse wants an error with a valid place, or a plan that keeps the promises of query.Select.

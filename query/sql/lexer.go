@@ -28,7 +28,7 @@ type token struct {
 func (t token) isName() bool { return t.kind == wordToken || t.kind == quotedToken }
 
 // symbols has the longer before the shorter. Some are here only to be refused by name.
-var symbols = strings.Fields(`->> <=> !~ -> :: := => <= >= <> != == || && // ** << >> ` +
+var symbols = strings.Fields(`->> <=> #>> !~ #> @> <@ -> :: := => <= >= <> != == || && // ** << >> ` +
 	`( ) [ ] { } , ; . : + - * / % ^ = < > ~ & | !`)
 
 type lexer struct {
@@ -169,7 +169,9 @@ func characterHint(c rune) string {
 		return `: write straight quotes, as in 'text' and "name"`
 	case '`':
 		return `: write a name in double quotes, as in "name"`
-	case '?', '$':
+	case '?':
+		return ": parameters are $1, $2 and so on. To look for a member, write a.name IS NOT NULL"
+	case '$':
 		return ": parameters are $1, $2 and so on"
 	case '@':
 		return `: write such a name in double quotes, as in "@timestamp"`

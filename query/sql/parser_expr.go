@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 
@@ -36,12 +37,17 @@ var otherSpellings = map[string]string{"==": "=", "!=": "<>", "^": "pow", "**": 
 
 // node makes one that begins at a byte and ends with the last token.
 func (p *parser) node(at int, op string, args ...*node) *node {
-	n := &node{op: op, args: args, at: at, end: max(at, p.previous().end)}
-	for _, arg := range args {
+	return p.finish(&node{op: op, args: args, at: at})
+}
+
+// finish ends a node with the last token.
+func (p *parser) finish(n *node) *node {
+	n.end = max(n.at, p.previous().end)
+	for _, arg := range n.args {
 		n.height = max(n.height, arg.height+1)
 	}
 	if n.height > heightMax {
-		p.fail(at, "this expression has more than %d operators in a row", heightMax)
+		p.fail(n.at, "this expression has more than %d operators in a row", heightMax)
 	}
 	return n
 }
@@ -97,6 +103,7 @@ func (p *parser) operators(least int) *node {
 		}
 		switch {
 		case level < least:
+			p.refuseOtherOperator()
 			p.tried = append(p.tried, "AND", "OR", "BETWEEN", "LIKE", "ILIKE")
 			return left
 		case level <= andLevel:
@@ -110,16 +117,26 @@ func (p *parser) operators(least int) *node {
 		case level == likeLevel:
 			left = p.predicate(at, left)
 		default:
-			p.advance()
-			if other, ok := otherSpellings[key]; ok {
-				key = other
-			}
-			left = p.node(at, key, left, p.operators(level+1))
+			left = p.binary(at, left)
 			if level == compareLevel && levels[p.peek().key] == level {
 				p.fail(p.peek().at, "comparisons cannot be chained: write AND between them, or BETWEEN")
 			}
 		}
 	}
+}
+
+// binary reads an operator that is a symbol, and its second operand.
+func (p *parser) binary(at int, left *node) *node {
+	t := p.advance()
+	op := cmp.Or(otherSpellings[t.key], t.key)
+	if levels[t.key] == compareLevel && p.seesQuantifier() {
+		return p.quantified(at, op, left)
+	}
+	right := p.operators(levels[t.key] + 1)
+	if op == "||" && (left.op == "list_value" || right.op == "list_value") {
+		p.fail(t.at, "|| joins text: write list_concat(a, b) for arrays")
+	}
+	return p.node(at, op, left, right)
 }
 
 func (p *parser) prefixed() *node {
@@ -136,44 +153,6 @@ func (p *parser) prefixed() *node {
 		return p.node(at, plusNode, p.operators(signLevel))
 	}
 	return p.inTimeZone(at, p.suffixes(at, p.primary()))
-}
-
-// suffixes reads the casts, members and elements of an operand that begins at a byte.
-func (p *parser) suffixes(at int, n *node) *node {
-	for {
-		switch {
-		case p.accept("::"):
-			n = p.node(at, "cast", append([]*node{n}, p.typeName()...)...)
-		case p.accept("."):
-			name := p.memberName()
-			n = p.newNode(at, "member", n, p.textLiteral(name.at, name.text))
-		case p.accept("["):
-			n = p.newNode(at, "member", n, p.subscript())
-		default:
-			return n
-		}
-	}
-}
-
-// memberName reads what follows a dot.
-func (p *parser) memberName() token {
-	switch t := p.peek(); {
-	case t.kind == numberToken:
-		p.fail(t.at, "write an element as items[1], which is the first, and a member named by digits in quotes")
-	case !t.isName():
-		p.fail(t.at, "expected a field's name after the dot")
-	case p.peekAt(1).key == "(":
-		p.fail(t.at, "a function after a dot is not supported: write %s(value)", brief(t.text))
-	}
-	return p.advance()
-}
-
-// subscript reads what follows an opening bracket.
-func (p *parser) subscript() *node {
-	n := p.expr()
-	p.refuse("slices are not supported: name one element, or write substring(text, from, length)", ":")
-	p.expect("]")
-	return n
 }
 
 func (p *parser) is(at int, left *node) *node {
@@ -210,8 +189,11 @@ func (p *parser) predicate(at int, left *node) *node {
 		p.expect("AND")
 		args = append(args, p.operators(likeLevel+1))
 	case p.accept("IN"):
-		if t := p.peek(); t.kind == paramToken || t.key == "[" {
+		if t := p.peek(); t.kind == paramToken || t.kind == textToken || t.kind == numberToken {
 			p.fail(t.at, "IN needs its values in parentheses, as in IN (1, 2) or IN ($1, $2)")
+		}
+		if !p.sees("(") {
+			return p.negatedIf(not, p.newNode(at, "list_contains", p.operators(likeLevel+1), left))
 		}
 		p.open()
 		p.list(func() {
@@ -253,9 +235,15 @@ func (p *parser) primary() *node {
 	case t.key == "(":
 		p.open()
 		n := p.expr()
-		p.refuse(noLists, ",")
+		p.refuse(noRows, ",")
 		p.expect(")")
 		return n
+	case t.key == "[":
+		return p.newNode(t.at, "list_value", p.elements()...)
+	case p.sees("ARRAY", "["):
+		return p.array()
+	case t.key == "{":
+		return p.structLiteral()
 	case p.accept("NULL"):
 		return p.literal(t.at, query.NullValue())
 	case p.accept("TRUE"), p.accept("FALSE"):
@@ -283,9 +271,8 @@ func (p *parser) primary() *node {
 
 func (p *parser) noExpression() {
 	t := p.peek()
-	p.refuse(noLists, "[")
 	p.refuse(noSubqueries, "SELECT")
-	p.refuse("ALL (...) is not supported: write NOT IN (...), or AND", "ALL", "(")
+	p.refuse(quantifierForms, "ALL", "(")
 	if p.previous().key == "SELECT" && p.seesFromClause() {
 		p.fail(t.at, "expected columns or * before FROM")
 	}
@@ -326,19 +313,28 @@ func numberValue(text string) (v query.Value, ok bool) {
 
 func (p *parser) column() *node {
 	first := p.advance()
-	op, steps := columnNode, []step{{name: first.text}}
-	for op == columnNode && (p.sees(".") || p.sees("[")) {
+	return p.columnFrom(first.at, step{name: first.text})
+}
+
+// columnFrom reads the rest of a column that begins at a byte, with these steps. A slice ends it.
+func (p *parser) columnFrom(at int, steps ...step) *node {
+	n := p.node(at, columnNode)
+	n.steps = steps
+	for n.op == columnNode && (p.sees(".") || p.sees("[")) {
 		switch {
 		case p.advance().key == "[":
-			steps = append(steps, step{subscript: p.subscript()})
+			bounds := p.subscript()
+			if len(bounds) > 1 {
+				return p.slice(at, n, bounds)
+			}
+			n.steps = append(n.steps, step{subscript: bounds[0]})
 		case p.accept("*"):
-			op = starNode
+			n.op = starNode
 		default:
-			steps = append(steps, step{name: p.memberName().text})
+			n.steps = append(n.steps, step{name: p.memberName().text})
 		}
+		n.end = max(at, p.previous().end)
 	}
-	n := p.node(first.at, op)
-	n.steps = steps
 	return n
 }
 
@@ -369,8 +365,14 @@ func (p *parser) typeName() []*node {
 	if t.kind != wordToken {
 		p.unexpected("a type")
 	}
-	to := strings.ToLower(p.advance().key)
+	written := strings.ToLower(p.advance().key)
+	to := cmp.Or(typeSpellings[written], written)
+	p.isNew = p.isNew || !releasedTypes[written]
 	switch {
+	case written == "signed", written == "unsigned":
+		_ = p.accept("INTEGER") || p.accept("INT")
+	case to == "json":
+		p.accept("[", "]") // as DuckDB needs it for unnest
 	case to == "double":
 		p.accept("PRECISION")
 	case to == "character" && p.accept("VARYING"):
@@ -396,57 +398,89 @@ func (p *parser) typeName() []*node {
 			p.fail(open.at, "%s with a precision is not supported: leave it out", brief(t.text))
 		}
 	}
-	p.refuse("a cast to a list is not supported", "[")
+	p.refuse("a cast to a list is not supported: write CAST(text AS JSON), or cast each element", "[")
 	return args
 }
 
 func (p *parser) callOf(at int, function string, args ...*node) *node {
-	n := p.node(at, callNode, args...)
-	n.name = function
-	return n
+	return p.finish(&node{op: callNode, name: function, args: args, at: at})
 }
 
 func (p *parser) call() *node {
 	t := p.advance()
-	function := strings.ToLower(t.key)
-	if hint, ok := otherFunctions[function]; ok && p.peekAt(1).key != "SELECT" {
+	written := strings.ToLower(t.key)
+	if hint, ok := otherFunctions[written]; ok && p.peekAt(1).key != "SELECT" {
 		p.fail(t.at, "%s is not supported: %s", t.text, hint)
 	}
+	p.isNew = p.isNew || !releasedFunctions[written]
 	p.open()
-	var args []*node
-	distinct := false
-	switch function {
+	n := &node{op: callNode, name: cmp.Or(functionSpellings[written], written), at: t.at}
+	switch n.name {
 	case "cast", "try_cast":
 		return p.cast(t)
+	case "struct_pack":
+		return p.structPack(t.at)
 	case "extract":
-		function, args = "date_part", p.extractArgs()
+		n.name, n.args = "date_part", p.extractArgs()
 	case "position":
-		function, args = "strpos", p.positionArgs()
+		n.name, n.args = "strpos", p.positionArgs()
 	case "substring":
-		args = p.substringArgs()
+		n.args = p.substringArgs()
 	case "trim":
-		function, args = p.trimArgs()
+		n.name, n.args = p.trimArgs()
 	default:
-		if distinct = p.accept("DISTINCT"); !distinct {
-			p.accept("ALL")
-		}
-		if !p.sees(")") {
-			p.list(func() { args = append(args, p.exprOrStar()) })
-		}
-		p.refuse("ORDER BY in a function is not supported: "+byArgMinOrMax, "ORDER")
+		p.callArgs(n)
 	}
 	p.expect(")")
-	var filter *node
+	p.withinGroup(n)
 	if p.accept("FILTER", "(") {
 		p.accept("WHERE")
-		filter = p.expr()
+		n.filter = p.expr()
 		p.expect(")")
 	}
-	over := p.over()
-	n := p.callOf(t.at, function, args...)
-	n.distinct, n.filter = distinct, filter
-	n.over = over
-	return n
+	n.over = p.over()
+	return p.finish(n)
+}
+
+// callArgs reads what most calls have in their parentheses.
+func (p *parser) callArgs(call *node) {
+	if call.distinct = p.accept("DISTINCT"); !call.distinct {
+		p.accept("ALL")
+	}
+	if !p.sees(")") {
+		p.list(func() { call.args = append(call.args, p.exprOrStar()) })
+	}
+	call.order = p.callOrder()
+	p.refuseOtherArguments(call.name)
+}
+
+func (p *parser) callOrder() (terms []orderTerm) {
+	if !p.keyword("ORDER", "BY").given() {
+		return nil
+	}
+	p.list(func() {
+		p.refuse("ORDER BY ALL is not supported in a function: name the values", "ALL")
+		terms = append(terms, p.orderTerm())
+	})
+	return terms
+}
+
+// withinGroup reads the standard's form of an ORDER BY in a call. A percentile has its value there.
+func (p *parser) withinGroup(call *node) {
+	if call.order == nil && p.accept("WITHIN", "GROUP", "(") {
+		call.order = p.callOrder()
+		p.expect(")")
+	}
+	method, isPercentile := strings.CutPrefix(call.name, "percentile_")
+	switch {
+	case !isPercentile || p.err != nil:
+	case len(call.args) != 1 || len(call.order) != 1 || call.order[0].descending:
+		p.fail(call.at, "write %s(0.5) WITHIN GROUP (ORDER BY value), or quantile_%s(value, 0.5)",
+			brief(call.name), brief(method))
+	default:
+		call.name = "quantile_" + method
+		call.args, call.order = []*node{call.order[0].expr, call.args[0]}, nil
+	}
 }
 
 func (p *parser) cast(t token) *node {
