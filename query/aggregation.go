@@ -406,10 +406,11 @@ func (a *aggregation) merged(cells []int32, measure int) (sum accumulator) {
 }
 
 // result is the value of a measure over the cells of a row. It is valid until that measure's next result, or until the
-// cells change. fits is false where it is null because a sum overflowed.
+// cells change. fits is false where it is null because it is too large.
 func (a *aggregation) result(cells []int32, measure int) (v Value, fits bool) {
 	if col := a.cells.columns[measure].collector; col != nil {
-		return col.result(cells, &a.q.measures[measure]), true
+		v = col.result(cells, &a.q.measures[measure])
+		return v, v.kind != Missing
 	}
 	if col := &a.cells.columns[measure]; col.op == measureCount {
 		var n uint64

@@ -32,6 +32,7 @@ var castTypes = func() map[string]castFunc {
 		textTypes:                        castToText,
 		"date":                           castToDate,
 		"time":                           castToClock,
+		"json":                           castToJSON,
 		"interval":                       castToInterval,
 		"timestamp,datetime":             castToTime,
 		"timestamptz":                    castToInstant,

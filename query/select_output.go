@@ -279,7 +279,7 @@ func (r *groupRow) readGroup(a *aggregation, g *group, cells []int32) bool {
 		}
 		r.values[len(r.Groups)+i] = v
 		if !fits {
-			r.counts.noteUnusable(&Expr{Text: r.Aggregates[i].Text})
+			r.counts.noteOverflow(&r.Aggregates[i], &r.query.measures[i])
 		}
 	}
 	r.values[len(r.values)-2], r.values[len(r.values)-1] = timeOfMs(g.start), timeOfMs(g.end)

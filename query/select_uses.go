@@ -70,7 +70,7 @@ func (p *Program) passesField(e *Expr) bool {
 	case OpGroup:
 		return p.passesField(p.Groups[e.Index].Expr)
 	case OpAggregate:
-		return p.query.measures[e.Index].op.sign() != 0 && p.passesField(p.Aggregates[e.Index].Args[0])
+		return p.query.measures[e.Index].op.passesValue() && p.passesField(p.Aggregates[e.Index].Args[0])
 	case "case", "if":
 		for i, arg := range e.Args {
 			if (i%2 == 1 || i == len(e.Args)-1) && p.passesField(arg) {
@@ -82,7 +82,7 @@ func (p *Program) passesField(e *Expr) bool {
 	case "nullif":
 		return p.passesField(e.Args[0])
 	}
-	return e.Op == OpField
+	return e.Op == OpField || e.takesItem()
 }
 
 // markTextKeys finds the terms of ORDER BY that the statement has cast to text.
@@ -147,6 +147,7 @@ func (r *selectRun) checkProse() error {
 // on the way, since it has dropped the values that lost.
 func (p *Program) withProse(c *selectCounts) *Program {
 	p = p.withRules(nil)
+	p.orderAsText(c)
 	for i, ranks := range c.ofMeasures {
 		if ranks != nil && ranks.isProse() {
 			p.query.measures[i].asText = true

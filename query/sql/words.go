@@ -29,10 +29,8 @@ const (
 	noWindowTables = "window table functions are not supported: read the topic itself, and write " +
 		"GROUP BY TUMBLE(time, INTERVAL '1 minute')"
 	noGroupingSets = "ROLLUP, CUBE and GROUPING SETS are not supported: run one query for each grouping"
-	noArrows       = "the operators -> and ->> are not supported: write a nested field as a.b, and an element as a[1]"
 	noBits         = "bitwise operators are not supported"
 	noRegexp       = "SIMILAR TO, GLOB, REGEXP and ~ are not supported: write LIKE, or regexp_matches(text, pattern)"
-	noLists        = "lists, rows and structs cannot be built: name each value by itself"
 	joinForms      = "write JOIN ... ON with a key and a time interval, or JOIN TABLE ... ON for a lookup"
 	noChanges      = "a topic's messages are only produced and read. To keep writing the rows of a query to a " +
 		"topic, write CREATE PIPELINE name INTO topic AS SELECT ..."
@@ -65,7 +63,6 @@ var refusals = map[string]string{
 	"MATCH_RECOGNIZE": "MATCH_RECOGNIZE is not supported",
 	"PIVOT":           "PIVOT is not supported: write an aggregate with FILTER (WHERE ...) for each column",
 	"UNPIVOT":         "UNPIVOT is not supported",
-	"WITHIN GROUP":    "WITHIN GROUP is not supported: write approx_quantile(value, 0.5)",
 	"WITH ROLLUP":     noGroupingSets,
 	"WITH CUBE":       noGroupingSets,
 	"INTO":            "SELECT INTO is not supported: write CREATE PIPELINE name INTO topic AS SELECT ...",
@@ -76,8 +73,6 @@ var refusals = map[string]string{
 	"RLIKE":           noRegexp,
 	"~":               noRegexp,
 	"!~":              noRegexp,
-	"->":              noArrows,
-	"->>":             noArrows,
 	"&":               noBits,
 	"|":               noBits,
 	"<<":              noBits,
@@ -87,7 +82,6 @@ var refusals = map[string]string{
 	"<=>":             "<=> is not supported: write IS NOT DISTINCT FROM",
 	"=>":              "=> is not supported: write >= to compare, and arguments without names",
 	":=":              ":= is not supported: write = to compare, and arguments without names",
-	"{":               noLists,
 }
 
 // otherStatements say what to do in place of a statement that begins with these one or two words.
