@@ -45,8 +45,8 @@ func (u *unsavedMembers) appendNext(b []byte) []byte {
 	return b
 }
 
-// unloadedSets returns the measure that the next member of a saved state belongs to, or nil.
-func (s *cellStore) unloadedSets() memberKeeper {
+// lackingMembers returns the measure that the next member of a saved state belongs to, or nil.
+func (s *cellStore) lackingMembers() memberKeeper {
 	for _, col := range s.collectors {
 		if keeper, ok := col.(memberKeeper); ok && keeper.lacksMembers() {
 			return keeper

@@ -211,8 +211,8 @@ func (o *queryOperator) Load(piece []byte) (last bool, err error) {
 		o.readHead(&r)
 	}
 	for o.isLoading() && r.Len() > 0 {
-		if sets := o.groups.cells.unloadedSets(); sets != nil {
-			sets.restoreMember(&r, &o.scan, o.groups.lastRestored)
+		if keeper := o.groups.cells.lackingMembers(); keeper != nil {
+			keeper.restoreMember(&r, &o.scan, o.groups.lastRestored)
 			continue
 		}
 		if o.unloaded == 0 {
@@ -234,7 +234,7 @@ func (o *queryOperator) Load(piece []byte) (last bool, err error) {
 
 // isLoading reports whether Load has yet to be given cells, members of the last one, or closed sessions.
 func (o *queryOperator) isLoading() bool {
-	return o.unloaded > 0 || o.unloadedSessions > 0 || (o.groups != nil && o.groups.cells.unloadedSets() != nil)
+	return o.unloaded > 0 || o.unloadedSessions > 0 || (o.groups != nil && o.groups.cells.lackingMembers() != nil)
 }
 
 func (o *queryOperator) readHead(r *codec.Reader) {
