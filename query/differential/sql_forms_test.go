@@ -310,7 +310,7 @@ func timeForms() []*form {
 }
 
 // conversionForms are leaves that are made of fields of another kind.
-var conversionForms = []*form{
+var conversionForms = append([]*form{
 	atom("f", "CAST({E} AS DOUBLE)", "CAST({0} AS REAL)"),
 	operator("f", precMultiply, "{E9} / {o}", "1.0 * {0} / {1}"),
 	operator("v", precAdd, "{z11}::TIMESTAMP - {W9}", "{0} - {1}"),
@@ -319,14 +319,14 @@ var conversionForms = []*form{
 	atom("b", "list_contains({a}, {k})", unsaid),
 	atom("b", "array_contains({a}, {k})", unsaid),
 	atom("b", "contains({a}, {k})", "instr({0}, {1}) > 0"),
-}
+}, listConversions...)
 
 func liteArg(direction string) string {
 	return "json_group_array({0} ORDER BY {1}" + direction + ") FILTER (WHERE {0} NOT NULL AND {1} NOT NULL) ->> 0"
 }
 
 // In aggregateForms, U ranks the rows of the table that the operand before it reads, without ties.
-var aggregateForms = []*form{
+var aggregateForms = append([]*form{
 	atom("i", "COUNT(*)", ""),
 	atom("i", "count(*) FILTER (WHERE {b})", ""),
 	atom("i", "count({s})", ""),
@@ -350,14 +350,15 @@ var aggregateForms = []*form{
 	atom("igs", "arg_min({T}, {U})", liteArg("")),
 	atom("igs", "arg_max({T}, {U})", liteArg(" DESC")),
 	atom("dtb", "arg_max({T}, - {U})", unsaid),
-}
+}, keepingAggregates...)
 
 var quantileForm = atom("q", "approx_quantile({N}, %v)",
 	"group_concat(printf('%!.17g', {0}), ' ') FILTER (WHERE {0} NOT NULL)").
 	duckAs("string_agg({0}::DOUBLE::VARCHAR, ' ')")
 
 var (
-	scalarForms  = slices.Concat(conditionForms(), choiceForms(), numberForms(), textForms(), timeForms())
+	scalarForms = slices.Concat(conditionForms(), choiceForms(), numberForms(), textForms(), timeForms(),
+		listForms(), jsonForms())
 	formsOf      = byKind(scalarForms)
 	conversions  = byKind(conversionForms)
 	aggregatesOf = byKind(aggregateForms)

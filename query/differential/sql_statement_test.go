@@ -323,7 +323,7 @@ func (b *builder) addGroupedColumns(showsAll bool) {
 	for range 1 + b.rng.IntN(3) {
 		b.show(b.term(b.groupLeaf, pick(b.rng, exactKinds...), pick(b.rng, 0, 0, 0, 1, 2)))
 	}
-	if !b.distinct && b.oneIn(8) {
+	if !b.distinct && b.oneIn(3) {
 		b.show(b.aggregate(kindApprox))
 	}
 	if showsAll && b.oneIn(6) {
@@ -375,8 +375,11 @@ func (b *builder) aggregate(k kind) term {
 		in = b.columnsOf(of)
 	}
 	return b.apply(f, k, func(k kind, _ bool) term {
-		if k == 'U' {
+		switch k {
+		case 'U':
 			return b.column(of, "place")
+		case 'O', 'P':
+			return b.naturalOrder(k)
 		}
 		return b.term(in, k, pick(b.rng, 0, 0, 1, 2))
 	})

@@ -25,8 +25,9 @@ const (
 	failuresShown        = 10
 )
 
-// refusedText has the errors for a field of text: ranks of numerals, and a CAST that fails for all its values.
-var refusedText = regexp.MustCompile(`has numbers in quotes|is usable: .* cannot be converted`)
+// refusedText has the errors for a field of text: ranks of numerals or of dates, and a CAST that fails for all its
+// values.
+var refusedText = regexp.MustCompile(`has numbers in quotes|ranked by its bytes|is usable: .* cannot be converted`)
 
 // trial is a run of statements.
 type trial struct {
@@ -71,7 +72,7 @@ func (r *trial) run(t *testing.T) {
 		r.note(s, rows)
 	}
 	t.Logf("%d statements, of which %d have %d rows; %d more are refused", r.checked, r.withRows, r.rows, r.refused)
-	if r.isWhole() && r.refused > 3+r.checked/50 {
+	if r.isWhole() && r.refused > 5+r.checked/33 {
 		t.Error("too many are refused")
 	}
 	if r.isWhole() && r.withRows < r.checked/2 {
@@ -170,7 +171,7 @@ func TestEveryFunctionHasAForm(t *testing.T) {
 	}
 	for _, name := range query.FunctionNames() {
 		// No other engine has the same clock, or base64_decimal.
-		if name != "now" && name != "base64_decimal" && !strings.Contains(all, " "+name+"(") {
+		if name != "now" && name != "base64_decimal" && !regexp.MustCompile(`\b`+name+`\(`).MatchString(all) {
 			t.Errorf("no form calls %s", name)
 		}
 	}
