@@ -19,9 +19,9 @@ import (
 
 const timeLimitDefault = 30 * time.Second // the server's
 
-// beginsWithSelect matches only statements that change nothing. One that it misses, as behind a nested comment, just
+// beginsAsQuery matches only statements that change nothing. One that it misses, as behind a nested comment, just
 // gets fewer retries.
-var beginsWithSelect = regexp.MustCompile(`(?i)^(\s|--[^\r\n]*[\r\n]|/\*[^*]*[^*/]\*/)*select\b`)
+var beginsAsQuery = regexp.MustCompile(`(?i)^([\s(]|--[^\r\n]*[\r\n]|/\*[^*]*[^*/]\*/)*(select|with)\b`)
 
 // SQLOptions are the settings of [Client.SQLWith].
 type SQLOptions struct {
@@ -106,7 +106,7 @@ func (c *Client) SQLWith(ctx context.Context, o SQLOptions, statement string, pa
 	q := Request{
 		Method: http.MethodPost, Path: "/broker/sql", Body: body, Wait: limit,
 		Query:    url.Values{"consistency": {"leader"}, "timeout_ms": {strconv.FormatInt(limit.Milliseconds(), 10)}},
-		ReadOnly: beginsWithSelect.MatchString(statement),
+		ReadOnly: beginsAsQuery.MatchString(statement),
 	}
 	if o.AllowTruncated {
 		q.Query.Set("partial", "true")

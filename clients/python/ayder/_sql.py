@@ -18,7 +18,7 @@ from ._values import to_ms
 Param = bool | int | float | Decimal | str | datetime | date | timedelta | None
 
 # It matches only statements that change nothing. One that it misses, as behind a nested comment, gets fewer retries.
-BEGINS_WITH_SELECT = re.compile(r"(\s|--[^\r\n]*[\r\n]|/\*[^*]*[^*/]\*/)*select\b", re.IGNORECASE | re.ASCII)
+BEGINS_AS_QUERY = re.compile(r"([\s(]|--[^\r\n]*[\r\n]|/\*[^*]*[^*/]\*/)*(select|with)\b", re.IGNORECASE | re.ASCII)
 
 
 @dataclass
@@ -79,7 +79,7 @@ async def run_sql(
 ) -> SQLResult:
     if not time_limit > 0:
         raise ValueError("time_limit must be a positive number of seconds")
-    body, reads = _body(statement, params), bool(BEGINS_WITH_SELECT.match(statement))
+    body, reads = _body(statement, params), bool(BEGINS_AS_QUERY.match(statement))
     query = {"consistency": "leader", "timeout_ms": to_ms(time_limit), "partial": "true" if partial else None}
     call = Call("POST", "/broker/sql", query, body, wait=time_limit, idempotent=reads, write=not reads)
     call.deadline, call.parse_float, call.may_break_off = until, Decimal, True

@@ -6,7 +6,7 @@ import { positive, randomID, toBody, wrongType } from "./values.js";
 
 const timeLimitMsDefault = 30_000;
 /** It matches only statements that change nothing. One that it misses, as after a nested comment, is retried less. */
-const beginsWithSelect = /^(\s|--[^\r\n]*[\r\n]|\/\*[^*]*[^*/]\*\/)*select\b/i;
+const beginsAsQuery = /^([\s(]|--[^\r\n]*[\r\n]|\/\*[^*]*[^*/]\*\/)*(select|with)\b/i;
 
 /** Pass a decimal that no number can hold as a string. */
 export type SQLParam = string | number | bigint | boolean | Date | null;
@@ -91,7 +91,7 @@ export async function runSQL<Row>(
   const waitMs = positive("timeLimitMs", Math.ceil(options.timeLimitMs ?? timeLimitMsDefault));
   const partial = options.allowTruncated ? "true" : undefined;
   const path = pathOf(["broker", "sql"], { consistency: "leader", timeout_ms: waitMs, partial });
-  const write = !beginsWithSelect.test(sql);
+  const write = !beginsAsQuery.test(sql);
   const call = { method: "POST", path, body: toBody({ sql, params }), waitMs, write, once: write, parse: parseExactly };
   const result = await transport.do({ ...call, mayBreakOff: true, ...limitsOf(options) }, toResult<Row>).catch(explain);
   for (const warning of result.warnings) transport.warn(`SQL: ${warning}`);

@@ -46,7 +46,7 @@ func (s *session) readDefinition(arg string, params []string) (body []byte, st *
 	if body, err = s.readJSON(arg); err != nil {
 		return nil, nil, err
 	}
-	if st, err = newStatement(body, params); err != nil || st.begins("create") || st.begins("select") {
+	if st, err = newStatement(body, params); err != nil || st.begins("create") || st.isQuery() {
 		return nil, st, err
 	}
 	if len(params) > 0 {
@@ -56,7 +56,7 @@ func (s *session) readDefinition(arg string, params []string) (body []byte, st *
 }
 
 func (s *session) defineInSQL(st *statement, method, path string) error {
-	if st.begins("select") {
+	if st.isQuery() {
 		return usagef("begin the statement with CREATE PIPELINE name INTO topic AS")
 	}
 	q, err := st.call(method, path)

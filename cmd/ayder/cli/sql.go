@@ -80,11 +80,13 @@ func (st *statement) begins(keyword string) bool {
 	return strings.EqualFold(sql.FirstWord(st.SQL), keyword)
 }
 
+func (st *statement) isQuery() bool { return st.begins("select") || st.begins("with") }
+
 // call returns the request, which is retried only if a second time does no harm.
 func (st *statement) call(method, path string) (call, error) {
 	body, err := json.Marshal(st)
 	discards := st.OpenWindows != "" // each time, unlike the option in a statement
-	asks := path == sqlPath && st.begins("select")
+	asks := path == sqlPath && st.isQuery()
 	return call{
 		method: method, path: path, body: body, asks: asks, repeat: asks || (st.begins("create") && !discards),
 	}, err

@@ -12,7 +12,7 @@ import { count } from './format.js';
 const timeoutMs = 600000; // the most that the server allows: there is a button to stop
 const shownBytes = 8 << 20; // of rows; a download has them all
 // It matches only statements that change nothing. One that it misses, as behind a nested comment, counts as a change.
-const beginsWithSelect = /^(\s|--[^\r\n]*[\r\n]|\/\*[^*]*[^*/]\*\/)*select\b/i;
+const beginsAsQuery = /^([\s(]|--[^\r\n]*[\r\n]|\/\*[^*]*[^*/]\*\/)*(select|with)\b/i;
 let draft = null; // {topic, text} that the user wrote, kept while other views are shown
 
 export async function show({ main, args, signal, say }) {
@@ -78,7 +78,7 @@ class Runner {
 
   // run accepts totals that lack messages only if the user has asked for them.
   run(partial = false) {
-    const sql = this.editor.value, safe = beginsWithSelect.test(sql);
+    const sql = this.editor.value, safe = beginsAsQuery.test(sql);
     const onProgress = ({ scanned, total }) => {
       Object.assign(this.progress, { hidden: false, value: scanned / (total || 1) });
       text(this.words, `Read ${count(scanned)} of ${count(total)} messages.`);
