@@ -82,7 +82,7 @@ const (
 const (
 	PipelinesMax      = 1000
 	pipelineIDMax     = 1 << 30                // pipelines that a log may ever have had
-	PipelineInputsMax = 2                      // what a join reads
+	PipelineInputsMax = 8                      // the topics and patterns of a statement
 	PipelineTextMax   = 1 << 20                // bytes of what one does
 	pipelineTextsMax  = 64 << 20               // of all together
 	PipelineStartsMax = 200_000                // start positions of one pattern: a command of a few megabytes

@@ -81,8 +81,8 @@ type PipelineStep struct {
 type PipelineSummary struct {
 	Scanned, Skipped, Late  uint64
 	StateBytes, MemoryBytes uint64
-	WatermarkMs             [PipelineInputsMax]int64
-	Revision                uint32 // of the definition that made the step
+	WatermarkMs             [2]int64 // of the first input, and the lowest of the others
+	Revision                uint32   // of the definition that made the step
 }
 
 // PipelineProgress is a pipeline's applied progress. Its slices must not be modified.

@@ -66,7 +66,7 @@ func (e *evaluator) evaluate(m *Message) (verdict, error) {
 	if e.why = e.read(m); e.why != nil {
 		return skipped, nil
 	}
-	err := e.stages.take()
+	err := e.take()
 	what := e.verdict()
 	if e.sql != nil {
 		e.sql.watchMessage(what != unmatched)
@@ -78,9 +78,18 @@ func (e *evaluator) evaluate(m *Message) (verdict, error) {
 func (e *evaluator) evaluatePair(p *pair) error {
 	e.taken, e.why = 0, nil
 	e.sql.readPair(p)
-	err := e.stages.take()
-	if e.why != nil { // its messages may be in other rows, so they are not skipped
+	err := e.take()
+	if e.why != nil && e.why != errElements { // its messages may be in other rows, so they are not skipped
 		e.sql.counts.noteUnusable(e.sql.WindowTime)
+	}
+	return err
+}
+
+func (e *evaluator) take() error {
+	err := e.stages.take()
+	if err == errElements {
+		e.why = err
+		return nil
 	}
 	return err
 }

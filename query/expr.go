@@ -2,6 +2,7 @@ package query
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 )
 
@@ -17,8 +18,9 @@ type Expr struct {
 	Index int    // of OpGroup and OpAggregate
 
 	// These are not part of Canonical, which is older.
-	Subscripts uint32 // of OpField: a bit for each name in its path that was a number in brackets
-	Tries      bool   // of a cast: it is TRY_CAST, whose failures fail no query
+	Subscripts uint32  // of OpField: a bit for each name in its path that was a number in brackets
+	Tries      bool    // of a cast: it is TRY_CAST, whose failures fail no query
+	Origins    []*Expr // of a subquery's column: what it is in each branch, before grouping
 
 	Text string // as the statement has it, for errors and stats
 	At   int    // where it begins there, in bytes
@@ -42,7 +44,9 @@ const (
 	MetaOffset    = "_offset"
 	MetaKey       = "_key"
 	MetaTime      = "_time"
-	MetaMessage   = "*" // all of it, as JSON
+	MetaMessage   = "*"       // all of it, as JSON
+	MetaHeaders   = "headers" // all of them, as an object
+	MetaHeader    = "header:" // before the name of one
 )
 
 // ExprError is a mistake at a place in a statement.
@@ -58,7 +62,33 @@ func (e *ExprError) Error() string { return e.Message }
 func (e *Expr) IsLeaf() bool { return e.Op[0] == '#' }
 
 // IsCondition reports whether e is a comparison or another operator that gives TRUE, FALSE or NULL.
-func (e *Expr) IsCondition() bool { return functions[e.Op] != nil && functions[e.Op].condition != nil }
+func (e *Expr) IsCondition() bool {
+	return e.originsAre((*Expr).IsCondition) || (functions[e.Op] != nil && functions[e.Op].condition != nil)
+}
+
+// originsAre reports whether e is a subquery's column that is such in every branch.
+func (e *Expr) originsAre(such func(*Expr) bool) bool {
+	return e.Origins != nil && !slices.ContainsFunc(e.Origins, func(o *Expr) bool { return !such(o) })
+}
+
+// isColumn reports whether e is a leaf that reads a table.
+func (e *Expr) isColumn() bool { return e.Op == OpField || e.Op == OpMeta }
+
+// MapColumns returns e, which may be nil, with something else in place of each leaf that reads a table.
+func (e *Expr) MapColumns(replace func(leaf *Expr) *Expr) *Expr {
+	switch {
+	case e == nil:
+		return nil
+	case e.isColumn():
+		return replace(e)
+	}
+	mapped := *e
+	mapped.Args = make([]*Expr, len(e.Args))
+	for i, arg := range e.Args {
+		mapped.Args[i] = arg.MapColumns(replace)
+	}
+	return &mapped
+}
 
 // Walk visits e, which may be nil, and everything in it.
 func (e *Expr) Walk(visit func(*Expr)) {

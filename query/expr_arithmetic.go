@@ -83,6 +83,7 @@ func alwaysTime(e *Expr) bool {
 		return true
 	}
 	return e.Op == OpWindowStart || e.Op == OpWindowEnd || (e.Op == OpMeta && e.Name == MetaTime) ||
+		e.originsAre(alwaysTime) ||
 		e.Value.kind == Time || readQuoted(e.Value).kind == Time
 }
 

@@ -23,7 +23,8 @@ func (c *calculator) comparand(e *Expr) *comparand {
 }
 
 func (e *Expr) isCastToText() bool {
-	return e.Op == "cast" && slices.Contains(strings.Split(textTypes, ","), string(e.Args[1].Value.text))
+	return e.originsAre((*Expr).isCastToText) ||
+		(e.Op == "cast" && slices.Contains(strings.Split(textTypes, ","), string(e.Args[1].Value.text)))
 }
 
 func (c *calculator) comparands(list []*Expr) []*comparand {

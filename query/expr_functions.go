@@ -64,6 +64,8 @@ func init() {
 		"mod": arithmetic('%'),
 		"neg": {takes: "q", eval: evalNeg},
 
+		OpExclude: {takes: "a...", compile: compileExclude},
+
 		"cast": {takes: "as|ii", prepare: prepareCast},
 
 		"abs":     {takes: "n", eval: evalAbs},

@@ -110,6 +110,7 @@ func TestExpressions(t *testing.T) {
 	for name := range functions {
 		untested[name] = true
 	}
+	delete(untested, OpExclude) // which only a star has: see testdata/blocks.txt
 	for line := range strings.Lines(string(table)) {
 		text, want, isCase := strings.Cut(strings.TrimSpace(line), " => ")
 		if !isCase || text[0] == '#' {

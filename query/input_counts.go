@@ -18,17 +18,13 @@ func newInputCounts(p *Program) inputCounts {
 	return c
 }
 
-// appendMembers appends `,"tombstones":…` if there were some, and `,"missed":{…}` if there are lookups.
-func (c *inputCounts) appendMembers(b []byte) []byte {
-	b = AppendTombstones(b, c.tombstones)
-	if len(c.lookups) == 0 {
-		return b
-	}
+// missedByTable has an entry for each lookup.
+func (c *inputCounts) missedByTable() map[string]int {
 	missed := map[string]int{}
 	for i, name := range c.names {
 		missed[name] = c.lookups[i].missed
 	}
-	return appendCounts(b, "missed", missed)
+	return missed
 }
 
 // AppendTombstones appends `,"tombstones":…` to stats, if there were some.

@@ -18,8 +18,17 @@ type InputReport struct {
 
 // Report is not for a watch that has yet to follow an operator.
 func (w *InputWatch) Report() InputReport {
-	w.catchUp()
 	r := InputReport{Tombstones: w.Tombstones}
+	w.addTo(&r)
+	for _, part := range w.parts {
+		part.addTo(&r)
+	}
+	r.Changes, r.Doubts = distinct(r.Changes), distinct(r.Doubts)
+	return r
+}
+
+func (w *InputWatch) addTo(r *InputReport) {
+	w.catchUp()
 	var changed []string
 	for _, t := range w.tables {
 		for _, f := range t.fields {
@@ -33,7 +42,7 @@ func (w *InputWatch) Report() InputReport {
 	}
 	if w.row != nil { // a table is read again after each restart, so its counts need not last
 		tables := selectCounts{tables: w.row.counts.tables[len(w.row.From):]}
-		r.Unusable[0] = tables.unusableByText()
+		r.Unusable[0] = addCounts(r.Unusable[0], tables.unusableByText())
 	}
 	for _, u := range w.unusable {
 		addCount(&r.Unusable[u.source], u.text, u.count)
@@ -42,9 +51,8 @@ func (w *InputWatch) Report() InputReport {
 		}
 	}
 	for i := range w.lookups {
-		w.reportLookup(i, &r)
+		w.reportLookup(i, r)
 	}
-	return r
 }
 
 func (w *InputWatch) reportLookup(i int, r *InputReport) {

@@ -54,7 +54,7 @@ func termsOf(filter *Expr) []*Expr {
 
 // reads reports whether e, which may be nil, has such a column.
 func (e *Expr) reads(is func(leaf *Expr) bool) (found bool) {
-	e.Walk(func(e *Expr) { found = found || ((e.Op == OpField || e.Op == OpMeta) && is(e)) })
+	e.Walk(func(e *Expr) { found = found || (e.isColumn() && is(e)) })
 	return found
 }
 

@@ -14,7 +14,8 @@ type InputWatch struct {
 	fields   []fieldWatch
 	lookups  []lookupWatch
 	unusable []unusableWatch
-	read     [2]uint8 // messages in the present hundred: all, and those that have passed the filter
+	read     [2]uint8      // messages in the present hundred: all, and those that have passed the filter
+	parts    []*InputWatch // in place of all that, one for each block of a treeOperator
 
 	// Of the operator that it follows.
 	op        Operator
@@ -64,6 +65,10 @@ func (w *InputWatch) Follow(op Operator) {
 	switch o := op.(type) {
 	case *selectJoinOperator:
 		w.followSelect(o.rest.sql)
+	case *overOperator:
+		w.followSelect(o.sql)
+	case *treeOperator:
+		w.followBlocks(o.blocks)
 	case *joinOperator:
 		o.watch = w
 		w.followFields(o.counted[leftSide], "left.", nil)
@@ -79,6 +84,18 @@ func (w *InputWatch) Follow(op Operator) {
 	w.fit()
 }
 
+func (w *InputWatch) followBlocks(blocks []*block) {
+	if len(w.parts) != len(blocks) {
+		w.parts = nil
+		for range blocks {
+			w.parts = append(w.parts, &InputWatch{suspended: w.suspended})
+		}
+	}
+	for i, b := range blocks {
+		w.parts[i].Follow(b.op)
+	}
+}
+
 func (w *InputWatch) followSelect(row *selectRow) {
 	// Not row itself, whose buffers go when its operator shrinks.
 	w.row, row.counts.watch = &selectRow{Program: row.Program, counts: row.counts, tables: row.tables}, w
@@ -86,13 +103,16 @@ func (w *InputWatch) followSelect(row *selectRow) {
 	for i := range row.Lookups {
 		filters = append(filters, row.Lookups[i].exprs()...)
 	}
+	for _, u := range row.Unnests {
+		filters = append(filters, u.List)
+	}
 	for i := 0; row.Join != nil && i < len(row.Join.Sides); i++ {
 		filters = append(filters, row.Join.Sides[i].Filter, row.Join.Sides[i].Time)
 	}
 	for _, e := range filters {
 		e.Walk(func(e *Expr) { w.filtering[e.Text] = true })
 	}
-	for table, l := range row.layouts {
+	for table, l := range row.layouts[:row.firstUnnest()] {
 		var fields []watchedField
 		for _, c := range l.columns {
 			filtering := slices.ContainsFunc(columnsOf(filters, table), func(e *Expr) bool {
@@ -145,12 +165,19 @@ func (w *InputWatch) fit() {
 
 // Ignore calls work, in which the operator is given messages that were counted before.
 func (w *InputWatch) Ignore(work func()) {
-	w.flush()
 	tombstones := w.Tombstones
-	w.suspended = true
+	w.suspend(true)
 	work()
-	w.collect()
-	w.suspended, w.Tombstones = false, tombstones
+	w.suspend(false)
+	w.Tombstones = tombstones
+}
+
+func (w *InputWatch) suspend(suspended bool) {
+	w.flush()
+	w.suspended = suspended
+	for _, part := range w.parts {
+		part.suspend(suspended)
+	}
 }
 
 // active reports whether w, which may be nil, wants to see messages.

@@ -16,10 +16,16 @@ const (
 // watchUnsettled is the bit of a field's second byte between its usual type and its steady hundreds.
 const watchUnsettled = 8
 
+// watchParts is the bit of a watch's count of messages that says that it ends with parts.
+const watchParts = 0x80
+
 // AppendState encodes w. docs/FORMAT.md has the format.
 func (w *InputWatch) AppendState(b []byte) []byte {
 	w.catchUp()
 	b = append(binary.AppendUvarint(b, w.Tombstones), w.read[:]...)
+	if w.parts != nil {
+		b[len(b)-len(w.read)] |= watchParts
+	}
 	b = binary.AppendUvarint(b, uint64(len(w.fields)))
 	for i := range w.fields {
 		b = w.fields[i].appendState(b)
@@ -32,6 +38,12 @@ func (w *InputWatch) AppendState(b []byte) []byte {
 	for _, u := range w.unusable {
 		b = append(binary.AppendUvarint(append(b, u.source), uint64(len(u.text))), u.text...)
 		b = binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint(b, u.count), u.present), u.was)
+	}
+	if w.parts != nil {
+		b = binary.AppendUvarint(b, uint64(len(w.parts)))
+	}
+	for _, part := range w.parts {
+		b = part.AppendState(b)
 	}
 	return b
 }
@@ -66,7 +78,28 @@ func (f *fieldWatch) appendState(b []byte) []byte {
 
 // ReadState replaces the counts by those of AppendState. What is damaged makes r fail.
 func (w *InputWatch) ReadState(r *codec.Reader) {
-	read := InputWatch{Tombstones: r.Uvarint(), read: [2]uint8{r.Uint8(), r.Uint8()}}
+	read, hasParts := readWatch(r)
+	if hasParts {
+		for range min(r.Uvarint(), uint64(r.Len())) {
+			part, _ := readWatch(r)
+			read.parts = append(read.parts, &part)
+		}
+	}
+	if r.Failed() {
+		return
+	}
+	w.flush()
+	op := w.op
+	*w = read
+	if op != nil {
+		w.Follow(op)
+	}
+}
+
+func readWatch(r *codec.Reader) (read InputWatch, hasParts bool) {
+	read = InputWatch{Tombstones: r.Uvarint(), read: [2]uint8{r.Uint8(), r.Uint8()}}
+	hasParts = read.read[0]&watchParts != 0
+	read.read[0] &^= watchParts
 	r.Require(max(read.read[0], read.read[1]) < hundred)
 	for range min(r.Uvarint(), uint64(r.Len())) {
 		read.fields = append(read.fields, readFieldWatch(r))
@@ -81,15 +114,7 @@ func (w *InputWatch) ReadState(r *codec.Reader) {
 		r.Require(u.source < 2)
 		read.unusable = append(read.unusable, u)
 	}
-	if r.Failed() {
-		return
-	}
-	w.flush()
-	op := w.op
-	*w = read
-	if op != nil {
-		w.Follow(op)
-	}
+	return read, hasParts
 }
 
 func readFieldWatch(r *codec.Reader) (f fieldWatch) {

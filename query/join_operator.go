@@ -253,17 +253,3 @@ func (o *joinOperator) PushStray(source int, m *Message, emit func(Row)) error {
 	defer func() { o.stray = false }()
 	return o.Push(source, m, emit)
 }
-
-// Order implements Paced.
-func (o *joinOperator) Order() (first int, both bool) {
-	l, r := &o.tallies[leftSide], &o.tallies[rightSide]
-	switch {
-	case !l.seen:
-		return int(leftSide), !r.seen
-	case !r.seen:
-		return int(rightSide), false
-	case r.latestMs < l.latestMs:
-		return int(rightSide), l.latestMs-r.latestMs <= o.SpanMs()
-	}
-	return int(leftSide), r.latestMs-l.latestMs <= o.SpanMs()
-}

@@ -126,7 +126,7 @@ func (r *sideReader) read(m *Message) error {
 // Clock returns the clock of a source: 0 is left, 1 is right.
 func (j *Join) Clock(source int) Clock {
 	if j.program != nil {
-		return j.program.Clock(source)
+		return j.program.clock(source)
 	}
 	if j.sides[source].ts < 0 {
 		return nil

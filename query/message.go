@@ -18,7 +18,7 @@ type Message struct {
 	HasKey    bool
 	Key       []byte
 	Value     []byte
-	Headers   []Header // only for a filter that reads them
+	Headers   []Header // only for a filter or a statement that reads them
 	Tombstone bool     // its value is null, which deletes its key
 	StoredMs  uint64   // only for a LookupTable: when the server stored it; a producer may have chosen TimeMs
 }
@@ -109,6 +109,7 @@ type Row struct {
 
 	// Of a continuous query.
 	TooLarge  bool  // JSON was cut short, and is of no use
+	Lost      error // it is no row, but stands for some that could not be made, for this reason
 	Tombstone bool  // it has no JSON, and deletes the row of its key
 	SinceMs   int64 // of a Windowed one: the row is right only if no message from that event time on was left out
 }

@@ -3,8 +3,9 @@ package query
 // Operator is a continuous query or join over arriving messages. It is deterministic: the same messages in the same
 // order give the same rows, even across a save and restore.
 type Operator interface {
-	// Push takes the next message of a source: 0, or of a join 0 for left and 1 for right. Rows that are final now are
-	// given to emit, which must copy what it keeps. An error is final: the operator cannot go on.
+	// Push takes the next message of a source: 0, of a join 0 for left and 1 for right, or the index among a
+	// statement's Streams. Rows that are final now are given to emit, which must copy what it keeps. An error is
+	// final: the operator cannot go on.
 	Push(source int, m *Message, emit func(Row)) error
 	// Dropped reports whether the message of the last Push was late, or why it was skipped. A late message is
 	// missing from a row, but may be in other hopping windows.
@@ -52,15 +53,11 @@ const (
 	operatorPathBytes = 512 // for each path that it decodes
 )
 
-// Paced is an Operator of two sources that remembers least when it chooses which to read.
+// Paced is an Operator of several sources that remembers least if the one that is behind is read first.
 type Paced interface {
-	// Order returns the source to read first. The other one may be read where that has nothing at present, but only if
-	// both is true: else it is so far ahead that nothing can come of its messages before the first has some. It depends
-	// on what was pushed alone.
-	Order() (first int, both bool)
-	// NextExpiry is the time that both sources must reach before a message leaves its memory, with or without a row.
+	// NextExpiry is the time that all sources must reach before a message leaves its memory, with or without a row.
 	NextExpiry() (ms int64, ok bool)
-	// SpanMs is how far one source may be ahead of the other, for Order.
+	// SpanMs is how far a source may be ahead. Further on, nothing comes of its messages until the others have some.
 	SpanMs() int64
 	// Outer reports whether a message of the source has a row even without a partner.
 	Outer(source int) bool
@@ -112,6 +109,9 @@ type Windowed interface {
 // AsWindowed returns nil if event time does not matter to op.
 func AsWindowed(op Operator) Windowed {
 	if o, ok := op.(*queryOperator); ok && o.groups == nil {
+		return nil
+	}
+	if o, ok := op.(*treeOperator); ok && o.timed == nil {
 		return nil
 	}
 	w, _ := op.(Windowed)

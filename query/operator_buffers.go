@@ -78,6 +78,9 @@ func (r *selectRow) bufferBytes() int {
 	if r.reader != nil {
 		n += r.reader.bufferBytes()
 	}
+	for _, u := range r.unnests {
+		n += u.reader.bufferBytes() + cap(u.copied)
+	}
 	if r.output != nil {
 		n += r.output.bufferBytes()
 	}
@@ -86,7 +89,7 @@ func (r *selectRow) bufferBytes() int {
 
 func (r *tableReader) bufferBytes() int {
 	keys := r.keys.bufferBytes() + cap(r.spelt) + r.speller.canonical.bufferBytes()
-	return r.decoder.MemoryBytes() + cap(r.whole) + keys
+	return r.decoder.MemoryBytes() + cap(r.whole) + cap(r.headers) + keys
 }
 
 func (o *projection) bufferBytes() int { return cap(o.label) + o.canonical.bufferBytes() }

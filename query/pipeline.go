@@ -103,7 +103,7 @@ func (o *queryOperator) Dropped() (late bool, why error) { return o.dropped.late
 
 // CanAdopt implements Operator.
 func (o *queryOperator) CanAdopt(old Operator) error {
-	if from, ok := old.(*queryOperator); ok && from.groups == nil { // it has no windows
+	if AsWindowed(old) == nil {
 		return nil
 	}
 	return o.q.meaning().differsFrom(meaningOf(old))
@@ -111,7 +111,10 @@ func (o *queryOperator) CanAdopt(old Operator) error {
 
 // Adopt implements Operator.
 func (o *queryOperator) Adopt(old Operator) {
-	from := old.(*queryOperator)
+	from, ok := old.(*queryOperator)
+	if !ok { // it has no state
+		return
+	}
 	o.counts = from.counts
 	o.worked = true
 	if from.groups != nil {
@@ -150,7 +153,7 @@ func (o *queryOperator) Clock(int) Clock {
 // clock is for a query whose window has a time of its own.
 func (q *Query) clock() Clock {
 	if q.program != nil {
-		return q.program.Clock(0)
+		return q.program.clock(0)
 	}
 	e := newEvaluator(q, dropRow)
 	return func(m *Message) (int64, bool) {

@@ -30,9 +30,13 @@ func (t RowTimes) Lowest(u RowTimes) RowTimes {
 	return both
 }
 
-// PassTimes is Windowed.RowTimes for an operator that is not Windowed. in is about the messages that it has yet to get.
-func PassTimes(op Operator, in RowTimes) RowTimes {
-	q := op.(*queryOperator).q
+// PassTimes is Windowed.RowTimes for an operator that is not Windowed. sources are about the messages that it has yet
+// to get.
+func PassTimes(op Operator, sources ...RowTimes) RowTimes {
+	if tree, ok := op.(*treeOperator); ok {
+		return tree.blocks[len(tree.blocks)-1].rowTimes(0, func(stream int) RowTimes { return sources[stream] })
+	}
+	q, in := op.(*queryOperator).q, sources[0]
 	out := RowTimes{map[string]int64{}, in.OtherMs}
 	var columns []Column
 	if q.program != nil {
@@ -41,7 +45,10 @@ func PassTimes(op Operator, in RowTimes) RowTimes {
 	stars := 0
 	for _, c := range columns {
 		if c.isStar() {
-			stars += 1 + c.Expr.Table
+			stars++
+			if c.Nested || c.Expr.Op != OpMeta || c.Expr.Table > 0 {
+				stars++ // its members are not those of the message
+			}
 		}
 	}
 	if stars == 1 || (q.program == nil && len(q.project) == 0) {

@@ -24,6 +24,10 @@ type Limits struct {
 	Stream       func(*Rows) error // if set, it takes the rows, a part at a time, once they exceed OutputBytes
 	ColumnsFirst bool              // Stream needs all columns with the first part
 
+	// Of one block.
+	tree *treeRun
+	pass func(row []byte, of *Message) bool // takes the rows of a subquery, as long as it wants some. of may be nil
+
 	TopicName func(id uint32) string // for the errors of a join of patterns
 }
 

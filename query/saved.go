@@ -59,6 +59,20 @@ func readSavedStart(r *codec.Reader, m meaning) (upgraded bool) {
 	return version == upgradedVersion
 }
 
+// saver is what Operator.Save returns.
+type saver = func(dst []byte, bytes int) (piece []byte, last bool)
+
+// inTurn gives the pieces of one part of a state after those of the other.
+func inTurn(parts []saver) saver {
+	return func(b []byte, bytes int) ([]byte, bool) {
+		b, last := parts[0](b, bytes)
+		if last {
+			parts = parts[1:]
+		}
+		return b, len(parts) == 0
+	}
+}
+
 func uvarintBytes(n uint64) int { return (bits.Len64(n|1) + 6) / 7 }
 
 func varintBytes(n int64) int { return uvarintBytes(uint64(n<<1 ^ n>>63)) }
@@ -135,6 +149,10 @@ func meaningOf(op Operator) meaning {
 	case *joinOperator:
 		return o.meaning()
 	case *selectJoinOperator:
+		return o.meaning()
+	case *overOperator:
+		return o.meaning()
+	case *treeOperator:
 		return o.meaning()
 	}
 	return op.(*queryOperator).q.meaning()

@@ -23,46 +23,109 @@ type Program struct {
 	query     *Query
 	join      *Join // nil: there is one table in From
 	rules     *rules
+	lastFirst bool // of the rows that Order cannot tell apart
 
 	timeLayout *tableLayout // for WindowTime alone, if that reads only the first table
+
+	// Its place among the blocks of the statement.
+	isSubquery bool
+	subqueries [][]*Program // of each table in From
+	streams    []int        // likewise, its index in Streams if it is one
+	firstTable int          // the index of its first lookup in NewTables
 }
 
 // Compile binds s to a format for each of its Tables. The error is a *RequestError.
 func (s *Select) Compile(formats []Format) (*Program, error) {
-	p := &Program{Select: *s, bases: []int{0}}
+	c := compilation{streams: formats[:len(s.Streams())], lookups: formats[len(s.Streams()):]}
+	return c.block(s, false)
+}
+
+// compilation hands the formats to the blocks of a statement.
+type compilation struct {
+	streams, lookups       []Format
+	nextStream, nextLookup int
+}
+
+func (c *compilation) block(s *Select, isSubquery bool) (*Program, error) {
+	p := &Program{Select: *s, isSubquery: isSubquery, subqueries: make([][]*Program, len(s.From))}
+	var formats []Format
+	for i := range s.From {
+		p.streams = append(p.streams, c.nextStream)
+		if s.From[i].Subqueries == nil {
+			formats = append(formats, c.streams[c.nextStream])
+			c.nextStream++
+			continue
+		}
+		formats = append(formats, rowFormat(s.From[i].columnNames()))
+		for _, branch := range s.From[i].Subqueries {
+			compiled, err := c.block(branch, true)
+			if err != nil {
+				return nil, err
+			}
+			p.subqueries[i] = append(p.subqueries[i], compiled)
+		}
+	}
+	p.firstTable = c.nextLookup
+	c.nextLookup += len(s.Lookups)
+	if s.Over != nil {
+		p.sortForOver()
+	}
+	return p, p.compile(append(formats, c.lookups[p.firstTable:c.nextLookup]...))
+}
+
+// compile takes a format for each table in From and Lookups.
+func (p *Program) compile(formats []Format) (err error) {
 	if p.Join != nil && p.Window != nil && p.WindowTime == nil {
 		p.WindowTime = logTime(0)
 	}
 	p.orderByLog()
 	p.markTextKeys()
+	p.bases = []int{0}
 	ofRow := p.rowExprs()
-	for i, t := range p.Tables() {
-		var ofMessage []*Expr
-		if i < len(p.From) && p.Join != nil {
-			side := &p.Join.Sides[i]
-			ofMessage = append([]*Expr{side.Time, side.Filter}, side.Keys...)
-		}
-		l, err := newTableLayout(t, i, formats[i], ofMessage, ofRow)
+	for i := range p.firstUnnest() + len(p.Unnests) {
+		l, err := p.newLayout(i, formats, ofRow)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		p.layouts, p.bases = append(p.layouts, l), append(p.bases, p.bases[i]+l.size())
 	}
 	if err := p.compileQuery(); err != nil {
-		return nil, err
+		return err
 	}
 	if p.PerWindow {
 		if err := p.checkPerWindow(); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	if p.Join != nil {
 		p.compileJoin()
-		return p, nil
+		return nil
 	}
-	var err error
 	p.timeLayout, err = newTableLayout(&p.From[0], 0, formats[0], []*Expr{p.WindowTime}, nil)
-	return p, err
+	return err
+}
+
+func (p *Program) newLayout(table int, formats []Format, ofRow []*Expr) (*tableLayout, error) {
+	switch {
+	case table >= p.firstUnnest():
+		return newElementLayout(&p.Unnests[table-p.firstUnnest()], table, ofRow)
+	case table >= len(p.From):
+		return newTableLayout(&p.Lookups[table-len(p.From)].Table, table, formats[table], nil, ofRow)
+	}
+	return newTableLayout(&p.From[table], table, formats[table], p.sideExprs(table), ofRow)
+}
+
+// blocks lists p and all its subqueries, in the order of Blocks.
+func (p *Program) blocks() (all []*Program) {
+	for _, branch := range slices.Concat(p.subqueries...) {
+		all = append(all, branch.blocks()...)
+	}
+	return append(all, p)
+}
+
+// ownTables are those of the block's lookups, among all of NewTables.
+func (p *Program) ownTables(all []*LookupTable) []*LookupTable {
+	return all[p.firstTable : p.firstTable+len(p.Lookups)]
 }
 
 // orderByLog puts the later message first where ORDER BY _time DESC leaves a tie, as it does for each batch.
@@ -71,6 +134,9 @@ func (p *Program) orderByLog() {
 		return
 	}
 	for _, k := range p.Order {
+		if k.Descending && k.Expr.Origins != nil && p.Over == nil && p.isMeta(k.Expr, MetaTime) {
+			p.lastFirst = true
+		}
 		if e := k.Expr; k.Descending && e.Op == OpMeta && e.Name == MetaTime {
 			offset := &Expr{Op: OpMeta, Table: e.Table, Name: MetaOffset, Text: MetaOffset}
 			p.Order = append(slices.Clip(p.Order), SortKey{Expr: offset, Descending: true})
@@ -81,22 +147,33 @@ func (p *Program) orderByLog() {
 
 func logTime(table int) *Expr { return &Expr{Op: OpMeta, Table: table, Name: MetaTime, Text: MetaTime} }
 
-// rowExprs lists the expressions that are evaluated after the join. Some are nil.
-func (p *Program) rowExprs() []*Expr {
-	all := []*Expr{p.Where, p.WindowTime}
-	if p.Join != nil {
-		all = append(all, p.Join.On)
+// sideExprs lists the expressions that are evaluated before the join, if there is one. Some are nil.
+func (s *Select) sideExprs(side int) []*Expr {
+	if s.Join == nil {
+		return nil
 	}
-	for _, l := range p.Lookups {
+	return append([]*Expr{s.Join.Sides[side].Time, s.Join.Sides[side].Filter}, s.Join.Sides[side].Keys...)
+}
+
+// rowExprs lists the expressions that are evaluated after the join. Some are nil.
+func (s *Select) rowExprs() []*Expr {
+	all := []*Expr{s.Where, s.WindowTime}
+	if s.Join != nil {
+		all = append(all, s.Join.On)
+	}
+	for _, l := range s.Lookups {
 		all = append(all, l.exprs()...)
 	}
-	for _, c := range slices.Concat(p.Groups, p.Columns) {
+	for _, u := range s.Unnests {
+		all = append(all, u.List, u.On)
+	}
+	for _, c := range slices.Concat(s.Groups, s.Columns) {
 		all = append(all, c.Expr)
 	}
-	for _, a := range p.Aggregates {
+	for _, a := range s.Aggregates {
 		all = append(all, a.Args...)
 	}
-	for _, k := range p.Order {
+	for _, k := range s.Order {
 		all = append(all, k.Expr)
 	}
 	return all
@@ -136,7 +213,7 @@ func (p *Program) compileQuery() (err error) {
 
 // place returns the slot in which a row has the value of e. known has those that are computed.
 func (p *Program) place(e *Expr, known map[string]int) int {
-	if e.Op == OpField || e.Op == OpMeta {
+	if e.isColumn() {
 		return p.slot(e)
 	}
 	text := e.Canonical()
@@ -180,9 +257,12 @@ func (p *Program) checkPerWindow() error {
 	return nil
 }
 
-// NewTables returns an empty table for each of Lookups.
+// NewTables returns an empty table for each lookup among Tables.
 func (p *Program) NewTables() (tables []*LookupTable) {
-	for i, l := range p.layouts[len(p.From):] {
+	for _, branch := range slices.Concat(p.subqueries...) {
+		tables = append(tables, branch.NewTables()...)
+	}
+	for i, l := range p.layouts[len(p.From):p.firstUnnest()] {
 		r := newTableReader(l, make([]Value, l.size()), newColumnCounts(l))
 		decode, _ := json.Marshal([]*Decode{p.Lookups[i].Decode, p.Lookups[i].Keys}) // they have only texts and numbers
 		r.speller.keepsNames = p.Lookups[i].Key == nil
@@ -193,8 +273,8 @@ func (p *Program) NewTables() (tables []*LookupTable) {
 	return tables
 }
 
-// Clock returns the clock of a table in From: its time in the join, or else that of the window.
-func (p *Program) Clock(source int) Clock {
+// clock returns that of a table in From: its time in the join, or else that of the window.
+func (p *Program) clock(source int) Clock {
 	layout, time := p.timeLayout, p.WindowTime
 	if p.Join != nil {
 		layout, time = p.layouts[source], p.Join.Sides[source].Time

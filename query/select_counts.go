@@ -63,6 +63,9 @@ func newSelectCounts(p *Program, tables []*LookupTable) *selectCounts {
 	for _, t := range tables {
 		c.tables = append(c.tables, t.reader.counts)
 	}
+	for _, l := range p.layouts[p.firstUnnest():] {
+		c.tables = append(c.tables, newColumnCounts(l))
+	}
 	return c
 }
 
@@ -123,7 +126,7 @@ func (c *selectCounts) warnings() (list []string) {
 			if t.messages == 0 || column.missing < t.messages {
 				continue
 			}
-			text := fmt.Sprintf("no message read from %s has the column %s", t.table, column.name)
+			text := fmt.Sprintf("no %s has the column %s", t.rows, column.name)
 			switch {
 			case column.meant != "":
 				text += "; did you mean " + column.meant + "?"
@@ -138,7 +141,7 @@ func (c *selectCounts) warnings() (list []string) {
 
 // columnCounts count the messages of a table that lack each column.
 type columnCounts struct {
-	table    string
+	rows     string // what they are called
 	messages int
 	columns  []columnCount
 
@@ -158,7 +161,7 @@ type columnCount struct {
 }
 
 func newColumnCounts(l *tableLayout) *columnCounts {
-	c := &columnCounts{table: l.topic}
+	c := &columnCounts{rows: l.rows}
 	for i, column := range l.columns {
 		path := strings.Join(l.fields.paths[column.place], ".")
 		asTime := use{doubtsDays: slices.Contains(l.fields.times, column.place)}

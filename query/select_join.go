@@ -163,6 +163,9 @@ func (o *selectJoinOperator) takePair(p *pair) bool {
 	if o.rest.evaluatePair(p) != nil {
 		return false
 	}
+	if o.rest.why == errElements {
+		o.out(Row{Lost: errElements})
+	}
 	if !o.probing { // time has made this row, not the message at hand
 		o.workBefore = o.work()
 	}
@@ -270,15 +273,7 @@ func (o *selectJoinOperator) Flush(emit func(Row)) error { return o.rest.Flush(e
 
 // Save implements Operator: the pieces of the join, then those of the windows.
 func (o *selectJoinOperator) Save() func([]byte, int) ([]byte, bool) {
-	next, joined := o.joinOperator.Save(), false
-	return func(b []byte, bytes int) ([]byte, bool) {
-		b, last := next(b, bytes)
-		if last && !joined {
-			next, joined = o.rest.Save(), true
-			return b, false
-		}
-		return b, last
-	}
+	return inTurn([]saver{o.joinOperator.Save(), o.rest.Save()})
 }
 
 // Load implements Operator.

@@ -5,12 +5,24 @@ import (
 	"slices"
 )
 
-// Operator makes the statement run continuously, with the tables of NewTables. The error is a *RequestError: rows would
-// have to be updated later.
+// Operator makes the statement run continuously, with the tables of NewTables. The error is a *RequestError or an
+// *ExprError: rows would have to be updated later.
 func (p *Program) Operator(tables []*LookupTable) (Operator, error) {
+	if len(p.blocks()) > 1 || p.Unnests != nil {
+		o, err := newTreeOperator(p, tables)
+		if err != nil {
+			return nil, err
+		}
+		return o, nil
+	}
 	if err := p.checkContinuous(); err != nil {
 		return nil, err
 	}
+	return p.blockOperator(tables), nil
+}
+
+// blockOperator runs the block alone, with the tables of its own lookups.
+func (p *Program) blockOperator(tables []*LookupTable) Operator {
 	if p.Grouped || p.join != nil {
 		p = p.withRules(new(rules))
 	}
@@ -28,12 +40,15 @@ func (p *Program) Operator(tables []*LookupTable) (Operator, error) {
 	}
 	if p.join != nil {
 		o.started, o.newest = true, -timeMsMax // a state with cells must have a time
-		return newSelectJoinOperator(p, o), nil
+		return newSelectJoinOperator(p, o)
 	}
-	return o, nil
+	return o
 }
 
 func (p *Program) checkContinuous() error {
+	if p.Over != nil {
+		return nil
+	}
 	if p.Grouped && p.Window == nil {
 		return badQuery("GROUP BY", "needs TUMBLE, HOP or SESSION in a pipeline, which writes one row for each window")
 	}
@@ -190,7 +205,7 @@ func (o *queryOperator) TakeWork(int) int {
 	if o.sql == nil {
 		return 0
 	}
-	return o.sql.calc.work()
+	return o.sql.calc.work() + o.sql.takePairsWork()
 }
 
 // Warnings implements Warner.

@@ -26,6 +26,11 @@ type projection struct {
 	key     func() *Value   // the column _key; may be nil
 	taken   map[string]bool // the labels of the named columns
 	label   []byte
+	encodes bool // the rows are for another block: see rowFormat
+
+	// If the members of several stars may have the same names, the last row in which each label was used.
+	used map[string]uint64
+	row  uint64
 
 	bytesMax  int // of a row
 	canonical canonicalizer
@@ -34,26 +39,25 @@ type projection struct {
 type outputColumn struct {
 	label  []byte // `"name":`, or nil for all members of a message
 	prefix []byte // before their names, escaped
+	nested bool   // see Column
 	value  func() *Value
 }
 
 func newProjection(p *Program, calc *calculator) *projection {
-	o := &projection{taken: map[string]bool{}, bytesMax: rowBytesMax}
-	stars := 0
+	o := &projection{taken: map[string]bool{}, bytesMax: rowBytesMax, encodes: p.isSubquery}
+	prefixes := map[string]bool{}
 	for _, c := range p.Columns {
+		column := outputColumn{value: calc.value(c.Expr), nested: c.Nested}
 		if c.isStar() {
-			stars++
-		}
-	}
-	for _, c := range p.Columns {
-		column := outputColumn{value: calc.value(c.Expr)}
-		switch {
-		case !c.isStar():
+			quoted := jsonscan.AppendString(nil, []byte(c.Prefix))
+			column.prefix = quoted[1 : len(quoted)-1]
+			if prefixes[c.Prefix] {
+				o.used = map[string]uint64{}
+			}
+			prefixes[c.Prefix] = true
+		} else {
 			column.label = memberLabel(c.Name)
 			o.taken[string(column.label)] = true
-		case stars > 1: // without a schema, nothing tells which names the messages will have in common
-			quoted := jsonscan.AppendString(nil, []byte(p.layouts[c.Expr.Table].name+"."))
-			column.prefix = quoted[1 : len(quoted)-1]
 		}
 		if c.Name == MetaKey {
 			o.key = column.value
@@ -66,12 +70,17 @@ func newProjection(p *Program, calc *calculator) *projection {
 	return o
 }
 
-func (c *Column) isStar() bool {
-	return c.Name == "" && c.Expr.Op == OpMeta && c.Expr.Name == MetaMessage
-}
+func (c *Column) isStar() bool { return c.Name == "" }
 
-// appendRow appends the row as a JSON object on one line.
+// appendRow appends the row as a JSON object on one line, or encodes it for another block.
 func (o *projection) appendRow(b []byte) ([]byte, error) {
+	if o.encodes {
+		return o.appendEncoded(b)
+	}
+	o.row++
+	if len(o.used) > usedLabelsMax {
+		clear(o.used)
+	}
 	from := len(b)
 	for i := range o.columns {
 		if c := &o.columns[i]; c.label == nil {
@@ -102,6 +111,9 @@ func (o *projection) errTooLarge() error {
 	return errRowBytes("a row exceeds", o.bytesMax, "select fewer columns")
 }
 
+// usedLabelsMax bounds what a projection remembers of earlier rows.
+const usedLabelsMax = 4096
+
 // longTextBytes is the size from which a text is measured before it is written. Escapes can make it six times as long.
 const longTextBytes = 1 << 20
 
@@ -123,20 +135,20 @@ func appendOnOneLine(b []byte, v *Value) []byte {
 	return v.AppendJSON(b)
 }
 
-// appendMembers appends those of a whole message, each after a comma. One that is no object is the bareColumn.
+// appendMembers appends those of a star, each after a comma.
 func (o *projection) appendMembers(b []byte, c *outputColumn) []byte {
 	v := c.value()
-	switch {
-	case v.kind == Missing:
+	switch isObject := v.kind == JSON && v.text[0] == '{'; {
+	case v.kind == Missing, c.nested && !isObject:
 		return b
-	case v.kind != JSON || v.text[0] != '{':
+	case !isObject:
 		o.setLabel(c, []byte(`"`+bareColumn+`"`))
 		return appendOnOneLine(o.appendLabel(b, 1), v)
 	case len(o.columns) > 1:
 		from, suffix := len(b), uint64(0)
 		for name, member := range members(v.text) {
 			o.setLabel(c, name)
-			if suffix == 0 && o.taken[string(o.label)] {
+			if suffix == 0 && o.isTaken() {
 				suffix = o.firstFreeSuffix(c, v.text)
 				o.setLabel(c, name)
 			}
@@ -162,10 +174,18 @@ func (o *projection) setLabel(c *outputColumn, quoted []byte) {
 	o.label = append(o.label, '"', ':')
 }
 
-// appendLabel appends a comma and that label. If a named column has it, it gets a number, from suffix on.
+// isTaken reports whether another column of the row has that label.
+func (o *projection) isTaken() bool {
+	return o.taken[string(o.label)] || (o.used != nil && o.used[string(o.label)] == o.row)
+}
+
+// appendLabel appends a comma and that label. If it is taken, it gets a number, from suffix on.
 func (o *projection) appendLabel(b []byte, suffix uint64) []byte {
-	for end := len(o.label) - len(`":`); o.taken[string(o.label)]; suffix++ {
+	for end := len(o.label) - len(`":`); o.isTaken(); suffix++ {
 		o.label = append(strconv.AppendUint(append(o.label[:end], '_'), suffix, 10), '"', ':')
+	}
+	if o.used != nil {
+		o.used[string(o.label)] = o.row
 	}
 	return append(append(b, ','), o.label...)
 }

@@ -4,9 +4,6 @@ import (
 	"bytes"
 	"iter"
 	"slices"
-	"strconv"
-
-	"ayder/internal/jsonscan"
 )
 
 // Rows is the result of a Program's run.
@@ -16,14 +13,14 @@ type Rows struct {
 	Truncated   bool     // a message was not looked at, or a row that the statement asks for had no space
 	TruncatedBy string   // "memory", "time", "output", "columns"
 
-	Scanned      int // messages of the tables in From
+	Scanned      int // messages of Streams
 	Matched      int // rows that met WHERE
 	Skipped      int // messages that do not decode, or have no time where one is needed
 	FirstSkipped Skip
 	Warnings     []string // of columns that no message has, skipped messages and unusable values
 
-	text   []byte // the rows that are here, each with a line feed
-	counts *selectCounts
+	text   []byte          // the rows that are here, each with a line feed
+	counts []*selectCounts // of each block
 }
 
 // All yields each row that Limits.Stream has not taken before, as a JSON object on one line.
@@ -39,17 +36,6 @@ func (r *Rows) All() iter.Seq[[]byte] {
 
 // Bytes is the size of those rows, with a byte between them.
 func (r *Rows) Bytes() int { return len(r.text) }
-
-// AppendStats appends `"stats":{…}`.
-func (r *Rows) AppendStats(b []byte) []byte {
-	b = strconv.AppendInt(append(b, `"stats":{"scanned":`...), int64(r.Scanned), 10)
-	b = jsonscan.AppendUintMember(b, "matched", uint64(r.Matched))
-	b = jsonscan.AppendUintMember(b, "skipped", uint64(r.Skipped))
-	b = r.counts.inputCounts.appendMembers(b)
-	b = appendCounts(b, "missing", r.counts.missingByText())
-	b = appendCounts(b, "unusable", r.counts.unusableByText())
-	return append(r.FirstSkipped.AppendMember(b, "first_skipped"), '}')
-}
 
 const (
 	// ResultColumnsMax bounds the names that * finds in the rows of a result.
@@ -117,6 +103,20 @@ func (w *rowWriter) write(row []byte) error {
 	w.text = append(append(slices.Grow(w.text, len(row)+1), row...), '\n')
 	w.Count++
 	return nil
+}
+
+// passOn is write for a subquery, whose rows are never kept.
+func (w *rowWriter) passOn(row []byte, of *Message, pass func([]byte, *Message) bool) {
+	switch {
+	case w.cutBy != "":
+	case w.rehearsal:
+		w.dropped = true
+	default:
+		w.streamed = true
+		if !pass(row, of) {
+			w.cutBy = "output"
+		}
+	}
 }
 
 func (w *rowWriter) flush() error {

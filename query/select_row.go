@@ -17,6 +17,7 @@ type selectRow struct {
 	stored  [][]int      // by table: the slots of what is kept of its messages
 	on      func() bool
 	lookups []*lookupStage
+	unnests []*unnestStage
 	where   func() bool // may be nil
 	screen  *screen
 	time    func() *Value // nil: the log's time
@@ -31,6 +32,7 @@ type selectRow struct {
 	ownConditions []func() bool // see deletedKey
 
 	pairsWork int // see takePairsWork
+	unnesting
 }
 
 func newSelectRow(p *Program, tables []*LookupTable, counts *selectCounts) *selectRow {
@@ -47,6 +49,9 @@ func newSelectRow(p *Program, tables []*LookupTable, counts *selectCounts) *sele
 	for i := range p.Lookups {
 		r.lookups = append(r.lookups, newLookupStage(r, i))
 	}
+	for i := range p.Unnests {
+		r.unnests = append(r.unnests, newUnnestStage(r, i))
+	}
 	if p.Where != nil {
 		r.where = r.calc.test(p.Where)
 	}
@@ -58,8 +63,7 @@ func newSelectRow(p *Program, tables []*LookupTable, counts *selectCounts) *sele
 		r.inputs = newInputStage(r)
 	} else {
 		r.output = newProjection(p, r.calc)
-		key := p.keyColumn()
-		r.copiesKey = key != nil && key.Op == OpMeta && key.Name == MetaKey && key.Table == 0
+		r.copiesKey = p.isMeta(p.column(MetaKey), MetaKey)
 		r.keysByValue = p.KeysByValue()
 		r.compileOwnConditions()
 	}
@@ -82,6 +86,7 @@ func (r *selectRow) begin() {
 // read begins the row of a message.
 func (r *selectRow) read(d Decoder, m *Message) error {
 	r.begin()
+	r.elements = 0
 	return r.reader.read(d, m)
 }
 
@@ -89,12 +94,14 @@ func (r *selectRow) read(d Decoder, m *Message) error {
 func (r *selectRow) readPair(p *pair) {
 	r.pairsWork += pairWork + r.calc.work()
 	r.begin()
+	r.elements = 0
 	for side := range p.sides {
 		r.load(side, p.sides[side].shown)
 	}
 }
 
-// takePairsWork returns the work on pairs since its last call. The expressions of a pair are counted with the next.
+// takePairsWork returns the work on pairs and elements since its last call. The expressions of each are counted with
+// the next.
 func (r *selectRow) takePairsWork() int {
 	work := r.pairsWork
 	r.pairsWork = 0
@@ -111,11 +118,9 @@ func (r *selectRow) accepts(p *pair) bool {
 }
 
 func (r *selectRow) load(table int, kept []byte) {
-	loadKept(r.values[r.bases[table]:], r.stored[table], kept)
-	if at := r.layouts[table].keySlot; at >= 0 {
-		key := &r.values[r.bases[table]+at]
-		*key = asKey(*key)
-	}
+	values := r.values[r.bases[table]:]
+	loadKept(values, r.stored[table], kept)
+	r.layouts[table].restoreKeys(values)
 }
 
 // stagesBefore puts the statement's own stages in front of next.
@@ -126,10 +131,18 @@ func (r *selectRow) stagesBefore(next stage) stage {
 	if r.where != nil {
 		next = &filterStage{r.where, next}
 	}
-	for _, l := range slices.Backward(r.lookups) {
+	for lookups := len(r.lookups); ; lookups-- {
+		for _, u := range slices.Backward(r.unnests) {
+			if u.After == lookups {
+				u.next, next = next, u
+			}
+		}
+		if lookups == 0 {
+			return next
+		}
+		l := r.lookups[lookups-1]
 		l.next, next = next, l
 	}
-	return next
 }
 
 // watchMessage shows the message at hand to a pipeline's InputWatch.

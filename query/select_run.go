@@ -2,23 +2,25 @@ package query
 
 import (
 	"cmp"
-	"fmt"
 	"iter"
 )
 
 // selectRun is a Program's run in progress.
 type selectRun struct {
 	execution
-	ranked    ranking
-	out       *rowWriter
-	calcs     []*calculator
-	heldBytes int // at the last look, without those of the join
-	joinBytes int
-	err       error
-	tookOuter bool  // a row of a join lacks a side
-	lateness  int64 // that the join has needed
-	work      int   // since the last look at the limits
-	overtime  int   // the work that showGroups has done after the time was up
+	ranked      ranking
+	out         *rowWriter
+	calcs       []*calculator
+	heldBytes   int // at the last look, without those of the join
+	joinBytes   int
+	sortedBytes int           // of the rows that writeOver has yet to write
+	overCounts  *selectCounts // nil without an Over
+	firsts      *firstRows    // nil unless that is FirstOnly
+	err         error
+	tookOuter   bool  // a row of a join lacks a side
+	lateness    int64 // that the join has needed
+	work        int   // since the last look at the limits
+	overtime    int   // the work that showGroups has done after the time was up
 }
 
 // Work is counted in bytes that could have been read instead, as Decoder.Work is.
@@ -33,29 +35,6 @@ const (
 
 // rankedBytesFirst is the space that a sort begins with. It grows by a quarter at a time.
 const rankedBytesFirst = 16 << 10
-
-// Run evaluates the statement over the messages of each table in From, which it may read more than once. tables are
-// those of NewTables, filled. The error is a *RequestError, or that of Limits.Stream.
-func (p *Program) Run(l Limits, tables []*LookupTable, sources ...iter.Seq[*Message]) (*Rows, error) {
-	r, err := p.run(l, tables, sources, nil)
-	for err == errProse {
-		p = p.withProse(r.sql.counts)
-		r, err = p.run(l, tables, sources, nil)
-	}
-	if err == nil && r.out.dropped && !r.gaveUp() && r.result.TruncatedBy != "time" {
-		r, err = p.run(l, tables, sources, &rehearsal{r.out, r.lateness})
-	}
-	if err != nil {
-		return nil, err
-	}
-	return r.rows(), nil
-}
-
-// rehearsal is what a run has found whose rows could not be streamed yet. See rowWriter.
-type rehearsal struct {
-	out      *rowWriter
-	lateness int64
-}
 
 // run is one run, after that rehearsal unless it is nil.
 func (p *Program) run(
@@ -101,6 +80,18 @@ func (r *selectRun) scanRecords(messages iter.Seq[*Message]) error {
 	return nil
 }
 
+// proceed looks at the limits between the elements of UNNEST.
+func (r *selectRun) proceed() error {
+	r.work += r.sql.takePairsWork()
+	if r.work < checkedWork {
+		return nil
+	}
+	if by := r.checkLimits(); by != "" {
+		return limitReached(by)
+	}
+	return nil
+}
+
 // errAllRows ends a run that has all the rows that can matter.
 const errAllRows = limitReached("")
 
@@ -122,6 +113,7 @@ func (r *selectRun) groupRow() error {
 
 // showRow is that of any other.
 func (r *selectRun) showRow() error {
+	r.ranked.group++ // for lastFirst
 	if !r.ranked.admits(r.sql.output) {
 		return nil
 	}
@@ -141,7 +133,7 @@ func (r *selectRun) checkLimits() string {
 	switch l := &r.limits; {
 	case !r.fits(), r.checkTexts() != nil: // finish reports the latter
 		return "memory"
-	case l.Expired != nil && l.Expired():
+	case l.tree.failed(), l.Expired != nil && l.Expired(): // finish reports the former
 		return "time"
 	}
 	return ""
@@ -165,14 +157,25 @@ func (p *Program) newRun(l Limits, tables []*LookupTable, after *rehearsal) *sel
 	} else {
 		r.out.rehearsal = (l.ColumnsFirst && r.out.starAt >= 0) || (p.join != nil && !p.Grouped && p.Order == nil)
 	}
+	if p.lastFirst {
+		r.ranked.ties = func(a, b int32) int { return cmp.Compare(b, a) }
+	}
 	r.ranked.bytesMax = 0
 	r.ranked.raise, r.ranked.pause = r.raiseRanked, l.pause
 	last := r.showRow
 	if p.Grouped {
 		r.groups, last = newAggregation(p.query), r.groupRow
 	}
+	firstOnly := p.Over != nil && p.Over.FirstOnly
+	if firstOnly {
+		last = func() error { return r.firsts.take() }
+	}
 	r.evaluator = newSelectEvaluator(p, tables, newSelectCounts(p, tables), last)
 	r.limits, r.fits = l, r.reserve
+	r.sql.proceed = r.proceed
+	if firstOnly {
+		r.firsts = newFirstRows(r, after)
+	}
 	r.limits.Rows, r.limits.OutputBytes = 0, 0 // they apply to the rows that are shown, not to all groups
 	r.limitRows(r.sql.calc, r.sql.output)
 	r.result.Next = map[PartitionKey]uint64{}
@@ -202,6 +205,7 @@ func (r *selectRun) checkTexts() error {
 func (r *selectRun) reserve() bool {
 	// A sort takes half as much again as its rows, whose list is copied when it grows.
 	state := r.groupBytes() + max(r.ranked.bytes, r.ranked.bytesMax)*3/2 + r.ranked.seenBytes
+	state += r.sortedBytes + r.firsts.memoryBytes()
 	buffers := r.out.memoryBytes() + cap(r.ranked.text)
 	for _, c := range r.calcs {
 		buffers += 2 * cap(c.texts) // see calculator.grow
@@ -256,7 +260,15 @@ func (r *selectRun) write(row []byte) error {
 	if err := r.checkTexts(); err != nil {
 		return err
 	}
-	return r.out.write(row)
+	if r.limits.pass == nil {
+		return r.out.write(row)
+	}
+	of := r.message
+	if r.groups != nil || (r.ranked.order != nil && r.firsts == nil) {
+		of = nil
+	}
+	r.out.passOn(row, of, r.limits.pass)
+	return nil
 }
 
 // writeRanked moves the sorted rows to the result, and begins the ranking anew.
@@ -266,6 +278,11 @@ func (r *selectRun) writeRanked() error {
 		return nil
 	}
 	rows, cutBy := r.ranked.finish()
+	if r.sql.Over != nil {
+		err := r.writeOver(rows)
+		r.out.cutBy = cmp.Or(r.out.cutBy, cutBy)
+		return err
+	}
 	for i := range rows {
 		if err := r.write(rows[i].JSON); err != nil {
 			return err
@@ -312,8 +329,10 @@ func (p *Program) runJoin(
 	if pass.cut { // the join does not count the message at which it stopped, but it may have given rows
 		r.result.Scanned++
 	}
-	for _, side := range pass.tallies {
-		r.result.Scanned += side.scanned
+	for i, side := range pass.tallies {
+		if p.subqueries[i] == nil {
+			r.result.Scanned += side.scanned
+		}
 		r.result.Skipped += side.skipped
 		r.result.FirstSkipped = cmp.Or(r.result.FirstSkipped, side.firstSkipped)
 	}
@@ -328,7 +347,7 @@ const stoppedByLimit = "LIMIT"
 // A join that has stopped early gives no more rows: the messages that wait would seem to have no partner.
 func (r *selectRun) proceeds(j *joinRun) bool {
 	j.unread += r.sql.takePairsWork()
-	if j.stoppedBy == "" && j.expired() {
+	if j.stoppedBy == "" && (r.limits.tree.failed() || j.expired()) {
 		j.stoppedBy = "time"
 	}
 	return j.stoppedBy == "" && !j.dropped()
@@ -345,7 +364,9 @@ func (r *selectRun) takePair(j *joinRun, p *pair) bool {
 	case !r.closed():
 		r.err = r.addPair(p)
 	}
-	if r.err != nil {
+	if limit, stopped := r.err.(limitReached); stopped {
+		r.err, j.stoppedBy = nil, string(limit)
+	} else if r.err != nil {
 		j.stoppedBy = "output"
 	} else if r.closed() && (!r.tookOuter || j.finishing) { // else a later message may be that row's partner
 		j.stoppedBy = stoppedByLimit
@@ -365,6 +386,12 @@ func (r *selectRun) addPair(p *pair) error {
 
 // finish makes the rows that had to wait for the last message.
 func (r *selectRun) finish() error {
+	if t := r.limits.tree; t.failed() {
+		r.result.TruncatedBy = t.truncatedBy
+		if t.err != nil {
+			return t.err
+		}
+	}
 	if err := r.checkTexts(); err != nil || r.gaveUp() {
 		return err
 	}
@@ -382,19 +409,18 @@ func (r *selectRun) finish() error {
 	if err := cmp.Or(r.checkTexts(), r.checkProse(), r.sql.counts.check()); err != nil || r.gaveUp() {
 		return err
 	}
+	if r.firsts != nil {
+		return r.firsts.finish()
+	}
 	return r.writeRanked()
 }
 
-// rows completes the result.
+// rows is the result of the outermost block, without its stats.
 func (r *selectRun) rows() *Rows {
 	found := r.out.Rows // a copy, which keeps nothing else alive
-	found.Scanned, found.Matched = r.result.Scanned, r.result.Matched
-	found.Skipped, found.FirstSkipped = r.result.Skipped, r.result.FirstSkipped
-	found.counts = r.sql.counts
+	found.Matched = r.result.Matched
 	found.TruncatedBy = cmp.Or(r.result.TruncatedBy, r.out.cutBy)
 	found.Truncated = found.TruncatedBy != ""
-	found.warn()
-	found.warnOfTables(r.sql)
 	return &found
 }
 
@@ -450,43 +476,4 @@ func (r *selectRun) stopsShowing(work int) string {
 		return "time"
 	}
 	return ""
-}
-
-func (r *Rows) warn() {
-	r.Warnings = append([]string{}, r.counts.warnings()...)
-	first := r.FirstSkipped
-	if r.Skipped > 0 {
-		r.Warnings = append(r.Warnings, fmt.Sprintf("skipped %s, %s", plural(r.Skipped, "message"), first.describe()))
-	}
-	r.Warnings = append(r.Warnings, r.counts.unusableWarnings()...)
-}
-
-func (r *Rows) warnOfTables(row *selectRow) {
-	r.Warnings = append(r.Warnings, row.lookupWarnings()...)
-	for i, t := range row.tables {
-		name, stats := row.Lookups[i].Name, t.Stats()
-		if stats.Keyless > 0 {
-			r.Warnings = append(r.Warnings,
-				fmt.Sprintf("the table %s ignores %s without a key", name, plural(int(stats.Keyless), "message")))
-		}
-		if stats.Skipped > 0 {
-			r.Warnings = append(r.Warnings, fmt.Sprintf("the table %s has skipped %s, %s",
-				name, plural(int(stats.Skipped), "message"), stats.FirstSkipped.describe()))
-		}
-	}
-}
-
-func (s Skip) describe() string {
-	place := fmt.Sprintf("offset %d of partition %d", s.Offset, s.Partition)
-	if s.Topic != "" {
-		place += " of " + s.Topic
-	}
-	return fmt.Sprintf("first at %s: %s", place, s.Reason)
-}
-
-func plural(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }

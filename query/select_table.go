@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"strings"
 
 	"ayder/internal/codec"
 	"ayder/internal/jsonscan"
@@ -11,18 +12,19 @@ import (
 
 // tableLayout says in which slots a message's columns are: first what the decoder finds, then the message's own.
 type tableLayout struct {
-	name    string
-	topic   string // or pattern
-	format  Format
-	fields  *fieldSet
-	columns []named // the fields, called as the statement calls them
-	leaves  []*Expr // of the columns
-	metas   []string
-	places  map[string]int // of the fields, by their Expr.Name
-	bare    int            // the place of bareColumn, or -1
-	marked  map[int]Path   // by place, the paths that have subscripts; see subscriptMark
-	key     keyLayout
-	keySlot int // of _key, or -1
+	name       string
+	rows       string // what a warning calls one
+	format     Format
+	fields     *fieldSet
+	columns    []named // the fields, called as the statement calls them
+	leaves     []*Expr // of the columns
+	metas      []string
+	places     map[string]int // of the fields, by their Expr.Name
+	isSubquery bool
+	bare       int          // the place of bareColumn, or -1
+	marked     map[int]Path // by place, the paths that have subscripts; see subscriptMark
+	key        keyLayout
+	keySlots   []int // of _key; a subquery may have it more than once
 
 	// What a join or a lookup stores of a message. It is sorted, so that a statement with the same columns in another
 	// order can use what is stored.
@@ -39,8 +41,8 @@ func newTableLayout(t *Table, n int, format Format, exprs, kept []*Expr) (*table
 		return nil, err
 	}
 	l := &tableLayout{
-		name: t.Name, topic: t.Topic + t.Pattern, format: format, fields: fields, places: map[string]int{},
-		kept: columnsOf(kept, n),
+		name: t.Name, rows: "message read from " + t.Topic + t.Pattern, format: format, fields: fields,
+		places: map[string]int{}, kept: columnsOf(kept, n), isSubquery: t.Subqueries != nil,
 	}
 	for _, leaf := range columnsOf(slices.Concat(exprs, kept), n) {
 		if leaf.Op == OpMeta {
@@ -52,13 +54,18 @@ func newTableLayout(t *Table, n int, format Format, exprs, kept []*Expr) (*table
 			return nil, err
 		}
 		l.places[leaf.Name] = place
+		if l.isSubquery { // the block that reads the topic counts what its messages lack
+			continue
+		}
 		l.leaves = append(l.leaves, leaf)
 		l.markSubscripts(leaf, place)
 		l.columns = append(l.columns, named{place: place, name: leaf.Text})
 	}
-	l.key, l.keySlot = l.newKeyLayout(t.Keys), -1
-	if i := slices.Index(l.metas, MetaKey); i >= 0 {
-		l.keySlot = len(fields.paths) + i
+	l.key = l.newKeyLayout(t.Keys)
+	for _, leaf := range columnsOf(slices.Concat(exprs, kept), n) {
+		if leaf.isKey() {
+			l.keySlots = append(l.keySlots, l.slot(leaf))
+		}
 	}
 	l.bare = -1
 	if place, used := l.places[bareColumn]; used {
@@ -67,12 +74,24 @@ func newTableLayout(t *Table, n int, format Format, exprs, kept []*Expr) (*table
 	return l, nil
 }
 
+// isKey reports whether e is the column _key, of a topic or through subqueries.
+func (e *Expr) isKey() bool {
+	return (e.Op == OpMeta && e.Name == MetaKey) || e.originsAre((*Expr).isKey)
+}
+
+// restoreKeys is for values that were encoded, which loses that they are keys.
+func (l *tableLayout) restoreKeys(values []Value) {
+	for _, slot := range l.keySlots {
+		values[slot] = asKey(values[slot])
+	}
+}
+
 // columnsOf lists the distinct columns of a table in exprs, sorted.
 func columnsOf(exprs []*Expr, table int) (leaves []*Expr) {
 	found := map[string]*Expr{}
 	for _, e := range exprs {
 		e.Walk(func(e *Expr) {
-			if (e.Op == OpField || e.Op == OpMeta) && e.Table == table && found[e.Op+e.Name] == nil {
+			if e.isColumn() && e.Table == table && found[e.Op+e.Name] == nil {
 				found[e.Op+e.Name] = e
 			}
 		})
@@ -119,6 +138,7 @@ type tableReader struct {
 	stored    []int         // the slots of kept
 	topicText []byte
 	whole     []byte // the message as JSON
+	headers   []byte // likewise
 	rules     *rules // for keys; those of a lookup's table are set by its operator
 	keys      keyReader
 	keyed     Value // see readKeyFields
@@ -144,6 +164,10 @@ func (r *tableReader) read(d Decoder, m *Message) error {
 		clear(r.values)
 		return err
 	}
+	if r.isSubquery {
+		r.restoreKeys(found)
+		return nil
+	}
 	if r.bare >= 0 && found[r.bare].kind == Missing {
 		if whole := r.meta(MetaMessage, d, m); whole.kind != JSON || whole.text[0] != '{' {
 			found[r.bare] = whole
@@ -167,6 +191,10 @@ func (r *tableReader) read(d Decoder, m *Message) error {
 
 // readTombstone is read for a message without a value.
 func (r *tableReader) readTombstone(m *Message) {
+	if r.isSubquery {
+		_ = r.read(r.decoder, m) // their rows always decode
+		return
+	}
 	clear(r.values)
 	r.readKeyFields(m)
 	r.fields.resolve(r.values)
@@ -206,6 +234,12 @@ func (r *tableReader) meta(name string, d Decoder, m *Message) Value {
 			return r.keyed
 		}
 		return r.keys.read(m.Key)
+	case MetaHeaders:
+		r.headers = appendHeaders(r.headers[:0], m.Headers)
+		return JSONValue(r.headers)
+	}
+	if header, ok := strings.CutPrefix(name, MetaHeader); ok {
+		return m.header(header)
 	}
 	if r.whole = d.AppendJSON(r.whole[:0], rowBytesMax); len(r.whole) > rowBytesMax {
 		return NullValue()
@@ -218,7 +252,7 @@ func timeOfMs(ms int64) Value { return TimeAt(ms/1000, ms%1000*1e6) }
 // appendKept encodes what is stored of the message that was read last.
 func (r *tableReader) appendKept(b []byte) []byte {
 	for _, slot := range r.stored {
-		b = appendValue(b, r.values[slot])
+		b = appendColumn(b, &r.values[slot])
 	}
 	return b
 }

@@ -43,7 +43,7 @@ func (all topics) compile(t testing.TB, statement string) (*query.Program, []*qu
 	}
 	tables := p.NewTables()
 	for i, table := range tables {
-		for m := range all.messages(p.Lookups[i].Topic) {
+		for m := range all.messages(p.Tables()[len(p.Streams())+i].Topic) {
 			table.Put(m)
 		}
 	}
@@ -54,7 +54,7 @@ func (all topics) run(t testing.TB, statement string, l query.Limits) (*query.Ro
 	t.Helper()
 	p, tables := all.compile(t, statement)
 	var sources []iter.Seq[*query.Message]
-	for _, from := range p.From {
+	for _, from := range p.Streams() {
 		sources = append(sources, all.messages(from.Topic))
 	}
 	found, err := p.Run(l, tables, sources...)

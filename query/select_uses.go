@@ -55,7 +55,7 @@ func (s *selectUses) ranksOf(p *Program, e *Expr) *rankCounts {
 // ranksOfKey is for the i-th term of an order. It is nil if that has only one type.
 func (s *selectUses) ranksOfKey(p *Program, order []SortKey, i int) *rankCounts {
 	e := order[i].Expr
-	if e.Op == OpMeta && e.Name != MetaKey {
+	if e.hasOneType() {
 		return nil
 	}
 	ranks := s.ranksOf(p, e)
@@ -64,13 +64,17 @@ func (s *selectUses) ranksOfKey(p *Program, order []SortKey, i int) *rankCounts 
 	return ranks
 }
 
-// passesField reports whether a value of e may be that of a field, unchanged.
+// passesField reports whether a value of e may be that of a field, unchanged. p is nil for a subquery's expression,
+// whose aggregates have judged their values themselves.
 func (p *Program) passesField(e *Expr) bool {
+	if e.Origins != nil {
+		return slices.ContainsFunc(e.Origins, (*Program)(nil).passesField)
+	}
 	switch e.Op {
 	case OpGroup:
 		return p.passesField(p.Groups[e.Index].Expr)
 	case OpAggregate:
-		return p.query.measures[e.Index].op.passesValue() && p.passesField(p.Aggregates[e.Index].Args[0])
+		return p != nil && p.query.measures[e.Index].op.passesValue() && p.passesField(p.Aggregates[e.Index].Args[0])
 	case "case", "if":
 		for i, arg := range e.Args {
 			if (i%2 == 1 || i == len(e.Args)-1) && p.passesField(arg) {
@@ -130,6 +134,13 @@ func (c *calculator) sortKey(p *Program, i int) func() *Value {
 		ranks.note(v)
 		return v
 	}
+}
+
+func (e *Expr) hasOneType() bool {
+	if e.Op == OpMeta {
+		return e.Name == MetaTopic || e.Name == MetaPartition || e.Name == MetaOffset || e.Name == MetaTime
+	}
+	return len(e.Origins) == 1 && e.Origins[0].hasOneType()
 }
 
 // errProse ends a run that has taken a column of text for one of times. See withProse.

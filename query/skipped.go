@@ -3,6 +3,7 @@ package query
 import (
 	"errors"
 	"fmt"
+	"math"
 	"strconv"
 
 	"ayder/internal/jsonscan"
@@ -25,6 +26,9 @@ type Skip struct {
 	Topic     string // only if the source is a pattern
 }
 
+// noPartition is that of a subquery's row which is not made of one message.
+const noPartition = math.MaxUint32
+
 // Note records that m was skipped, unless an earlier message was.
 func (s *Skip) Note(m *Message, why error) {
 	if s.Reason == "" {
@@ -46,9 +50,11 @@ func (s Skip) AppendMember(b []byte, name string) []byte {
 	if s.Topic != "" {
 		b = append(jsonscan.AppendString(append(b, `"topic":`...), []byte(s.Topic)), ',')
 	}
-	b = strconv.AppendUint(append(b, `"partition":`...), uint64(s.Partition), 10)
-	b = strconv.AppendUint(append(b, `,"offset":`...), s.Offset, 10)
-	b = jsonscan.AppendString(append(b, `,"reason":`...), validUTF8([]byte(s.Reason)))
+	if s.Partition != noPartition {
+		b = strconv.AppendUint(append(b, `"partition":`...), uint64(s.Partition), 10)
+		b = append(strconv.AppendUint(append(b, `,"offset":`...), s.Offset, 10), ',')
+	}
+	b = jsonscan.AppendString(append(b, `"reason":`...), validUTF8([]byte(s.Reason)))
 	return append(b, '}')
 }
 

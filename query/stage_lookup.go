@@ -13,9 +13,7 @@ type lookupStage struct {
 	count *lookupCount
 	run   *fieldRun
 
-	values, fields []Value // of the table: all, and those that are not the message's own
-	stored         []int
-	ownKey         *Value // the table's column _key; may be nil
+	fields []Value // of the table, without the message's own
 }
 
 func newLookupStage(r *selectRow, i int) *lookupStage {
@@ -23,14 +21,11 @@ func newLookupStage(r *selectRow, i int) *lookupStage {
 	layout, values := r.layouts[table], r.values[r.bases[table]:]
 	l := &lookupStage{
 		key: r.compileKey(&r.Lookups[i]), table: table, rows: r.tables[i], count: &r.counts.lookups[i],
-		run: &r.counts.tables[table].run, values: values, fields: values[:len(layout.fields.paths)],
-		stored: r.stored[table], row: r, left: r.Lookups[i].Left,
+		run: &r.counts.tables[table].run, fields: values[:len(layout.fields.paths)],
+		row: r, left: r.Lookups[i].Left,
 	}
 	if on := r.Lookups[i].On; on != nil {
 		l.on = r.calc.test(on)
-	}
-	if layout.keySlot >= 0 {
-		l.ownKey = &values[layout.keySlot]
 	}
 	return l
 }
@@ -55,10 +50,7 @@ func (r *selectRow) lookUp(l *lookupStage) bool {
 	}
 	if found {
 		l.count.matched = true
-		loadKept(l.values, l.stored, row)
-		if l.ownKey != nil {
-			*l.ownKey = asKey(*l.ownKey)
-		}
+		r.load(l.table, row)
 		if w := r.counts.watch; w != nil && !l.run.takes(shapeOfValues(l.fields), true) && w.active() {
 			w.seeRow(l.table, l.fields)
 		}
@@ -71,6 +63,6 @@ func (r *selectRow) lookUp(l *lookupStage) bool {
 			w.seeMiss(l.table)
 		}
 	}
-	loadKept(l.values, l.stored, nil)
+	r.load(l.table, nil)
 	return false
 }

@@ -1,7 +1,5 @@
 package query
 
-import "slices"
-
 // A tombstone deletes its key. It has no value, so it is in no row, but nothing is wrong with it. A pipeline that makes
 // a row of each message passes it on.
 
@@ -19,9 +17,15 @@ func (o *queryOperator) passTombstone(m *Message, emit func(Row)) {
 	} else if o.admitsTombstone(m) {
 		key = m.Key
 	}
-	if key != nil {
-		emit(Row{Key: key, TimeMs: m.TimeMs, Tombstone: true})
+	if key == nil {
+		return
 	}
+	row := Row{Key: key, TimeMs: m.TimeMs, Tombstone: true}
+	if o.sql != nil && o.sql.isSubquery { // the next block may need the columns that are made of the key
+		o.row, _ = o.sql.output.appendRow(o.row[:0])
+		row.JSON = o.row
+	}
+	emit(row)
 }
 
 // admitsTombstone applies the conditions on the key and the headers. Nobody knows what the others said of its row.
@@ -42,6 +46,7 @@ func (r *selectRow) deletedKey(m *Message, buf *[]byte) []byte {
 		return nil
 	}
 	r.begin()
+	clear(r.values)
 	r.reader.readTombstone(m)
 	for _, holds := range r.ownConditions {
 		if !holds() {
@@ -62,26 +67,22 @@ func (r *selectRow) compileOwnConditions() {
 
 // variesWithinKey reports whether a tombstone may differ in a column from the message that it deletes.
 func variesWithinKey(leaf *Expr) bool {
+	if leaf.Origins != nil {
+		return leaf.Table != 0 || !leaf.originsAre(func(e *Expr) bool { return !e.reads(variesWithinKey) })
+	}
 	isPlace := leaf.Op == OpMeta && (leaf.Name == MetaTopic || leaf.Name == MetaPartition)
 	return leaf.Table != 0 || (!isPlace && !isOfKey(leaf))
 }
 
 func isOfKey(leaf *Expr) bool {
-	return (leaf.Op == OpMeta && leaf.Name == MetaKey) || leaf.KeyPath() != nil
-}
-
-// keyColumn is the expression of the column _key, or nil.
-func (s *Select) keyColumn() *Expr {
-	if i := slices.IndexFunc(s.Columns, func(c Column) bool { return c.Name == MetaKey }); i >= 0 {
-		return s.Columns[i].Expr
-	}
-	return nil
+	return (leaf.Op == OpMeta && leaf.Name == MetaKey) || leaf.KeyPath() != nil ||
+		leaf.originsAre(func(e *Expr) bool { return e.reads(isOfKey) })
 }
 
 // KeysByValue reports whether a pipeline makes a row of each message, but cannot tell which one a tombstone deletes.
 func (s *Select) KeysByValue() bool {
-	key := s.keyColumn()
-	return !s.Grouped && s.Join == nil && key != nil && (key.reads(variesWithinKey) || !key.reads(isOfKey))
+	key := s.column(MetaKey)
+	return !s.Grouped && !s.Remembers() && key != nil && (key.reads(variesWithinKey) || !key.reads(isOfKey))
 }
 
 // KeyPath is the path into the message's key that a leaf such as _key.id names, or nil.

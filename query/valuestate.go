@@ -23,6 +23,7 @@ const (
 const (
 	storedWallTime = 0x40 + iota
 	storedMonths
+	storedZoneless
 )
 
 // appendValue encodes v without normalizing it, except that a zoneless Time becomes an instant.
@@ -54,6 +55,14 @@ func appendValue(b []byte, v Value) []byte {
 		}
 	}
 	return appendTagged(b, v)
+}
+
+// appendColumn is appendValue for what later expressions read as a column. Only a subquery has a zoneless one.
+func appendColumn(b []byte, v *Value) []byte {
+	if v.variant == zoneless {
+		return appendParts(b, storedZoneless, *v)
+	}
+	return appendValue(b, *v)
 }
 
 func appendParts(b []byte, code byte, v Value) []byte {
@@ -130,8 +139,12 @@ func readValue(r *codec.Reader) Value {
 		r.Require(v.bits <= 1)
 	case Time:
 		v = timeValue(int64(r.Uint64()))
-	case storedWallTime:
-		v = Value{kind: Time, variant: wallTime, bits: r.Uint64(), nanos: int32(r.Uint32())}
+	case storedWallTime, storedZoneless:
+		variant := uint8(wallTime)
+		if v.kind == storedZoneless {
+			variant = zoneless
+		}
+		v = Value{kind: Time, variant: variant, bits: r.Uint64(), nanos: int32(r.Uint32())}
 		r.Require(v.nanos >= 0 && v.nanos < 1e9)
 	case storedMonths:
 		v = Value{kind: Months, bits: r.Uint64(), nanos: int32(r.Uint32())}

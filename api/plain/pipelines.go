@@ -246,8 +246,8 @@ func summarizePipeline(p *broker.PipelineStatus) pipelineSummary {
 		s.Late = &c.Late
 		s.Missing, s.Missed = c.Missing, c.Missed
 		s.Tombstones, s.InputChanges = c.Tombstones, c.Changes
-		if len(p.Spec().Inputs) == 1 {
-			s.FirstSkipped, s.Unusable = skip(c.FirstSkipped[0]), c.Unusable[0]
+		if len(p.Spec().Inputs) != 2 {
+			s.FirstSkipped, s.Unusable = skip(cmp.Or(c.FirstSkipped...)), c.Unusable[0]
 		} else {
 			s.LeftFirstSkipped, s.RightFirstSkipped = skip(c.FirstSkipped[0]), skip(c.FirstSkipped[1])
 			s.LeftUnusable, s.RightUnusable = c.Unusable[0], c.Unusable[1]

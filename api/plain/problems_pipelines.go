@@ -104,7 +104,7 @@ func pipelineWarnings(w *broker.PipelineWarning) (all []health.Problem) {
 	}
 	if w.Skipped > 0 {
 		first := ""
-		if why := cmp.Or(w.Counts.FirstSkipped[0].Reason, w.Counts.FirstSkipped[1].Reason); why != "" {
+		if why := cmp.Or(w.Counts.FirstSkipped...).Reason; why != "" {
 			first = "; the first: " + why
 		}
 		add(dropped, "fix the producer, or the pipeline's "+options.formatOrTime+" (ayder pipeline replace)"+keep,

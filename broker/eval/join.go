@@ -36,8 +36,8 @@ func (q joinEvaluation) answer(t *Task, w *Worker) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	scans, err := t.joinScans(w)
-	if err != nil {
+	scans := []*scan{t.scan(0, w), t.scan(1, w)}
+	if err := cmp.Or(t.reserveMerge(scans[0]), t.reserveMerge(scans[1])); err != nil {
 		return nil, err
 	}
 	found, err := compiled.Run(t.limits(), scans[0].byTime(compiled.Clock(0)), scans[1].byTime(compiled.Clock(1)))
@@ -61,17 +61,11 @@ func (q joinEvaluation) answer(t *Task, w *Worker) ([]byte, error) {
 	return b, nil
 }
 
-// joinScans makes the scans of both sides, and reserves the memory to merge their partitions.
-func (t *Task) joinScans(w *Worker) ([]*scan, error) {
-	scans := []*scan{t.scan(0, w), t.scan(1, w)}
-	for _, s := range scans {
-		n := max(1, s.unread())
-		s.pageBytes = min(max(patternPageBytesMin, t.env.patternBytesMax()/4/n), patternPageBytesMax)
-		if err := t.reservePattern(s.Input, n*(patternMergeBytes+s.pageBytes)); err != nil {
-			return nil, err
-		}
-	}
-	return scans, nil
+// reserveMerge reserves the memory to merge the partitions of a scan.
+func (t *Task) reserveMerge(s *scan) error {
+	n := max(1, s.unread())
+	s.pageBytes = min(max(patternPageBytesMin, t.env.patternBytesMax()/4/n), patternPageBytesMax)
+	return t.reservePattern(s.Input, n*(patternMergeBytes+s.pageBytes))
 }
 
 // appendPlaces appends an offset for each side, or an object of offsets for a side of all partitions.

@@ -37,8 +37,8 @@ type Executor struct {
 	journalNext  uint64
 	counts       query.Counts
 	lost         uint64 // messages, with those of all earlier steps
-	firstSkipped [engine.PipelineInputsMax]query.Skip
-	wholeFromMs  int64 // the event time from which on the state has all messages; noTime: from the beginning
+	firstSkipped []query.Skip
+	wholeFromMs  int64 // the event time from which on the state has all messages; noTime: all of them
 	writtenMs    int64 // before which a join with another interval has written the rows that come with the watermark
 	saver
 
@@ -78,7 +78,7 @@ type definition struct {
 	revision    uint32
 	text        []byte
 	op          query.Operator
-	paced       query.Paced    // of a join
+	paced       query.Paced    // if event time matters, and there are several sources
 	windows     query.Windowed // nil: event time does not matter
 	flusher     query.Flusher  // of a query
 	metered     query.Metered  // of a statement
@@ -87,7 +87,7 @@ type definition struct {
 	schemaBytes int
 	remembers   bool
 	grouped     bool // it has windows
-	headers     bool // its filter reads them
+	headers     bool // it reads them
 	sql         bool
 	keysByValue bool // see query.Program.KeysByValue
 }
@@ -120,6 +120,7 @@ func NewExecutor(env *Env, p *engine.Pipeline, from engine.PipelineProgress) *Ex
 		steps:   from.Steps, journalNext: from.JournalNext, lost: from.Lost,
 	}
 	r.wholeFromMs, r.writtenMs = noTime, noTime
+	r.sources, r.firstSkipped = make([]pipeSource, len(p.Spec().Inputs)), make([]query.Skip, len(p.Spec().Inputs))
 	for i := range r.sources {
 		r.sources[i].reachedMs, r.sources[i].promisedMs = noTime, noTime
 	}
@@ -237,18 +238,17 @@ func (r *Executor) compile(revision uint32, text []byte) (d definition, _ error)
 	switch {
 	case p.statement != nil:
 		d.times, d.sql = p.statement.Select.TimeOptions, true
-		d.keysByValue = p.statement.Select.KeysByValue()
+		d.keysByValue, d.headers = p.statement.Select.KeysByValue(), p.statement.Select.ReadsHeaders()
 		d.metered, _ = d.op.(query.Metered)
 	case p.query != nil:
 		d.times, d.headers = p.query.TimeOptions(), p.query.Filter.ReadsHeaders()
 	default:
 		d.times = p.join.TimeOptions()
 	}
-	if len(p.Sources()) > 1 {
+	if d.windows = query.AsWindowed(d.op); d.windows != nil && len(p.Sources()) > 1 {
 		d.paced, _ = d.op.(query.Paced)
 	}
 	d.schemaBytes = d.op.SchemaBytes()
-	d.windows = query.AsWindowed(d.op)
 	d.flusher, _ = d.op.(query.Flusher)
 	return d, nil
 }
@@ -323,7 +323,7 @@ func (r *Executor) follow() error {
 // discard starts the current definition without open windows, which a rebuild then makes. It keeps the watermarks, so
 // that no closed window gets another row, unless they are well further ahead of the clock than the definition allows:
 // that is the way out after a wrong time.
-func (r *Executor) discard(watermarkMs [engine.PipelineInputsMax]int64) error {
+func (r *Executor) discard(watermarkMs []int64) error {
 	spec := r.pipe.Spec()
 	d, err := r.compile(spec.Revision, spec.Text)
 	if err != nil {
@@ -347,22 +347,27 @@ func (r *Executor) discard(watermarkMs [engine.PipelineInputsMax]int64) error {
 	return nil
 }
 
-// latest is the event time that each source has reached, or noTime.
-func (r *Executor) latest() (ms [engine.PipelineInputsMax]int64) {
-	for i := range ms {
-		ms[i] = noTime
-		if r.windows != nil && i < len(r.pipe.Spec().Inputs) {
-			if at, ok := r.windows.Latest(i); ok {
-				ms[i] = at
-			}
+// latest is the event time that a source has reached, or noTime.
+func (r *Executor) latest(source int) int64 {
+	if r.windows != nil {
+		if ms, ok := r.windows.Latest(source); ok {
+			return ms
 		}
+	}
+	return noTime
+}
+
+// allLatest has that of each source.
+func (r *Executor) allLatest() (ms []int64) {
+	for i := range r.sources {
+		ms = append(ms, r.latest(i))
 	}
 	return ms
 }
 
 // watermarks is how far the windows of each source are closed, or noTime.
-func (r *Executor) watermarks() [engine.PipelineInputsMax]int64 {
-	ms := r.latest()
+func (r *Executor) watermarks() []int64 {
+	ms := r.allLatest()
 	for i := range ms {
 		if ms[i] != noTime {
 			ms[i], _ = r.windows.Watermark(i)
@@ -373,15 +378,10 @@ func (r *Executor) watermarks() [engine.PipelineInputsMax]int64 {
 
 // watermark returns nil if there is none yet.
 func (r *Executor) watermark() *int64 {
-	of := r.watermarks()
-	ms := of[0]
-	if r.paced != nil {
-		ms = min(ms, of[1])
+	if ms := slices.Min(r.watermarks()); ms != noTime {
+		return &ms
 	}
-	if ms == noTime {
-		return nil
-	}
-	return &ms
+	return nil
 }
 
 // release gives back the buffers of a pipeline that has nothing to do. Those of its operator and the messages that wait
@@ -408,7 +408,7 @@ func (r *Executor) release() {
 // Counts is what became of the messages that a pipeline has read.
 type Counts struct {
 	query.Counts
-	FirstSkipped [engine.PipelineInputsMax]query.Skip
+	FirstSkipped []query.Skip // by source
 	query.InputReport
 	Warnings []string
 }
@@ -429,8 +429,8 @@ func (r *Executor) Report() (Report, bool) {
 		return Report{}, false
 	}
 	report := Report{
-		Counts: Counts{Counts: r.counts, FirstSkipped: r.firstSkipped}, Lost: r.lost, MemoryBytes: r.claim.bytes,
-		WatermarkMs: r.watermark(), WaitsFor: r.waitsFor, Tables: r.reportTables(),
+		Counts: Counts{Counts: r.counts, FirstSkipped: slices.Clone(r.firstSkipped)}, Lost: r.lost,
+		MemoryBytes: r.claim.bytes, WatermarkMs: r.watermark(), WaitsFor: r.waitsFor, Tables: r.reportTables(),
 	}
 	report.Counts.InputReport = r.watch.Report()
 	if w, ok := r.op.(query.Warner); ok {

@@ -231,7 +231,7 @@ func (s *pipeSource) together(stamped bool) (times query.RowTimes, restMs int64,
 func (r *Executor) notePromise(s *pipeSource) {
 	clocked := func(w chainWriter) bool { return w.seen != nil && w.seen.restMs != never }
 	r.takePromise(s, s.stamps == record.ServerStamps || slices.ContainsFunc(s.writers, clocked))
-	for i := 0; s.index == 1 && i < len(r.sources); i++ {
+	for i := 0; s.index == len(r.sources)-1 && i < len(r.sources); i++ {
 		if r.followsOther(&r.sources[i]) {
 			r.takePromise(&r.sources[i], true)
 		}
@@ -329,7 +329,7 @@ func (r *Executor) frontier() *Frontier {
 	if !some {
 		return nil
 	}
-	for i := range r.pipe.Spec().Inputs {
+	for i := range r.sources {
 		for _, w := range r.sources[i].writers {
 			r.env.Chains.await(w, r.pipe.ID(), asked)
 		}
@@ -341,10 +341,10 @@ func (r *Executor) frontier() *Frontier {
 		return nil
 	}
 	f := &Frontier{Steps: r.steps, asOfMs: r.asOfMs}
-	ms, latest := int64(math.MaxInt64), r.latest()
-	for i := range r.pipe.Spec().Inputs {
+	ms := int64(math.MaxInt64)
+	for i := range r.sources {
 		s := &r.sources[i]
-		at, restMs := latest[i], never
+		at, restMs := r.latest(i), never
 		if !s.hasUnread() {
 			free, _ := r.timeWithoutMessages(s, 0)
 			at = max(at, free)
@@ -366,8 +366,9 @@ func (r *Executor) frontierIfStamped() *Frontier {
 		return nil
 	}
 	f, earliestMs := new(Frontier), int64(math.MaxInt64)
+	var passed []query.RowTimes
 	begun := func(w chainWriter) bool { return w.frontier(false).ifStamped == nil }
-	for i := range r.pipe.Spec().Inputs {
+	for i := range r.sources {
 		s := &r.sources[i]
 		if s.hasUnread() || s.stamps == record.OwnStamps || slices.ContainsFunc(s.writers, begun) {
 			return nil
@@ -377,8 +378,8 @@ func (r *Executor) frontierIfStamped() *Frontier {
 			in, _, _ = s.together(true)
 		}
 		if r.windows == nil {
-			f.times = query.PassTimes(r.op, in)
-			return f
+			passed = append(passed, in)
+			continue
 		}
 		ms, ok := r.eventTimeIn(s, in)
 		if !ok || (s.written && r.wholeFromMs != noTime) { // a rebuild may bring earlier messages
@@ -386,24 +387,26 @@ func (r *Executor) frontierIfStamped() *Frontier {
 		}
 		earliestMs = min(earliestMs, ms)
 	}
-	f.times = r.windows.RowTimes(earliestMs)
+	if r.windows == nil {
+		f.times = query.PassTimes(r.op, passed...)
+	} else {
+		f.times = r.windows.RowTimes(earliestMs)
+	}
 	return f
 }
 
 // passedFrontier is for a pipeline without windows. What held for its input at a scan holds for its rows, once it has
 // read as far as the input went then.
 func (r *Executor) passedFrontier() *Frontier {
-	s := &r.sources[0]
 	var reached *Frontier
 	for range 2 { // the earlier scan, then the last
 		if r.goal == nil {
-			r.goal = r.scannedFrontier(s)
-			for _, c := range s.cursors {
-				c.goal = c.end
-			}
+			r.goal = r.scannedFrontier()
 		}
-		if slices.ContainsFunc(s.cursors, func(c *pipeCursor) bool { return c.read < c.goal }) {
-			break
+		for i := range r.sources {
+			if slices.ContainsFunc(r.sources[i].cursors, func(c *pipeCursor) bool { return c.read < c.goal }) {
+				return reached
+			}
 		}
 		reached, r.goal = r.goal, nil
 		reached.Steps = r.steps
@@ -411,14 +414,24 @@ func (r *Executor) passedFrontier() *Frontier {
 	return reached
 }
 
-func (r *Executor) scannedFrontier(s *pipeSource) *Frontier {
-	f, in := &Frontier{asOfMs: s.asOfMs, restMs: never}, query.RowTimes{OtherMs: math.MaxInt64}
-	if s.writers != nil {
-		f.restMs, in = s.restMs, s.times
-	} else if ms, _ := r.timeByClock(s, 0); ms != noTime && !s.hasUnread() {
-		f.restMs, in.Of = 0, map[string]int64{query.MetaTime: ms}
+// scannedFrontier also gives the cursors their goals.
+func (r *Executor) scannedFrontier() *Frontier {
+	f, passed := &Frontier{asOfMs: math.MaxUint64}, make([]query.RowTimes, len(r.sources))
+	for i := range r.sources {
+		s := &r.sources[i]
+		restMs, in := never, query.RowTimes{OtherMs: math.MaxInt64}
+		if s.writers != nil {
+			restMs, in = s.restMs, s.times
+		} else if ms, _ := r.timeByClock(s, 0); ms != noTime && !s.hasUnread() {
+			restMs, in.Of = 0, map[string]int64{query.MetaTime: ms}
+		}
+		f.asOfMs, f.restMs = min(f.asOfMs, s.asOfMs), max(f.restMs, restMs)
+		passed[i] = in
+		for _, c := range s.cursors {
+			c.goal = c.end
+		}
 	}
-	f.times, f.ifStamped = query.PassTimes(r.op, in), r.frontierIfStamped()
+	f.times, f.ifStamped = query.PassTimes(r.op, passed...), r.frontierIfStamped()
 	return f
 }
 

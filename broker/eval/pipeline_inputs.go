@@ -13,7 +13,7 @@ import (
 
 // inputs is what an executor knows of the partitions that it reads.
 type inputs struct {
-	sources      [engine.PipelineInputsMax]pipeSource
+	sources      []pipeSource
 	touched      []*pipeCursor // that were read beyond the last step
 	topicChanges uint64        // when the cursors were last brought up to date
 	scanAfter    int64         // the earliest time for the next scan
@@ -99,8 +99,10 @@ func (r *Executor) scan() error {
 	} else if !slices.Equal(r.env.Engine.Pipelines(), r.pipelines) {
 		r.followWriters()
 	}
-	for i := range r.pipe.Spec().Inputs {
+	n := 0
+	for i := range r.sources {
 		s := &r.sources[i]
+		n += len(s.cursors)
 		s.asOfMs = r.asOfMs
 		r.scanWriters(s)
 		for _, c := range s.cursors {
@@ -110,7 +112,7 @@ func (r *Executor) scan() error {
 	}
 	r.clockMs, r.logMs = r.env.Stamp(), r.env.Now()
 	r.queued = false
-	if n := len(r.sources[0].cursors) + len(r.sources[1].cursors); n > engine.PipelinePagesMax {
+	if n > engine.PipelinePagesMax {
 		r.scanAfter = now + int64(n)*int64(pipeScanPause)
 	}
 	return nil
@@ -301,7 +303,7 @@ func (r *Executor) dropEmptyPages() {
 // dropPages forgets all that was read ahead, and the decoders that have seen it.
 func (r *Executor) dropPages() {
 	r.queued = false
-	for i := range r.pipe.Spec().Inputs {
+	for i := range r.sources {
 		s := &r.sources[i]
 		s.heap, s.clock = nil, nil
 		if r.windows != nil && r.recovery == nil {

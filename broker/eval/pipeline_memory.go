@@ -118,7 +118,7 @@ func (r *Executor) memoryBytes() (n int64) {
 	if r.remembers {
 		n += int64(r.op.MemoryBytes())
 	}
-	for i := range r.pipe.Spec().Inputs {
+	for i := range r.sources {
 		if r.pipe.Spec().Inputs[i].Pattern != nil {
 			n += int64(len(r.sources[i].cursors)) * pipeCursorBytes
 		}

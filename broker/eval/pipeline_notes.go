@@ -18,12 +18,11 @@ const stampsShift = 4
 // appendNotes appends that to a record, and marks its first byte if there are notes. A save always has: only it has the
 // watch and the first skipped messages, since a replay brings them up to date. Only a step has the refused schemas.
 func (r *Executor) appendNotes(b []byte, save bool) []byte {
-	sources, latest := r.sources[:len(r.pipe.Spec().Inputs)], r.latest()
 	noted := save || (r.windows != nil && max(r.wholeFromMs, r.writtenMs) != noTime) || r.refused != nil
-	for i := range sources {
-		s := &sources[i]
+	for i := range r.sources {
+		s := &r.sources[i]
 		b = append(b, byte(s.stamps>>stampsShift), 0, 0)
-		noted = noted || s.reachedMs > latest[i] || len(s.ahead) > 0 || s.leadMs > pipeLeadMsMin
+		noted = noted || s.reachedMs > r.latest(i) || len(s.ahead) > 0 || s.leadMs > pipeLeadMsMin
 	}
 	if !noted || !r.env.Upgraded() {
 		return b
@@ -38,8 +37,8 @@ func (r *Executor) appendNotes(b []byte, save bool) []byte {
 			b = binary.AppendUvarint(b, uint64(id))
 		}
 	}
-	for i := range sources {
-		s := &sources[i]
+	for i := range r.sources {
+		s := &r.sources[i]
 		b = binary.AppendVarint(binary.AppendVarint(b, s.reachedMs), s.leadMs)
 		b = binary.AppendUvarint(b, uint64(len(s.ahead)))
 		for _, ms := range s.ahead {
@@ -61,11 +60,10 @@ func appendSkip(b []byte, s *query.Skip) []byte {
 
 // readNotes reads what appendNotes has added to a record of that kind.
 func (r *Executor) readNotes(d *codec.Reader, kind byte) {
-	sources := r.sources[:len(r.pipe.Spec().Inputs)]
 	r.wholeFromMs, r.writtenMs = noTime, noTime
 	r.refused = nil
-	for i := range sources {
-		sources[i].readStamps(d)
+	for i := range r.sources {
+		r.sources[i].readStamps(d)
 	}
 	if kind&recordNoted == 0 {
 		return
@@ -79,8 +77,8 @@ func (r *Executor) readNotes(d *codec.Reader, kind byte) {
 			r.refused = append(r.refused, uint32(d.Uvarint()))
 		}
 	}
-	for i := range sources {
-		s := &sources[i]
+	for i := range r.sources {
+		s := &r.sources[i]
 		s.reachedMs, s.leadMs = d.Varint(), d.Varint()
 		for range min(d.Uvarint(), pipeAheadTimesMax) {
 			s.ahead = append(s.ahead, d.Varint())

@@ -21,16 +21,23 @@ import (
 type oldRunner struct {
 	*stepper
 	model  query.Operator
-	unread [engine.PipelineInputsMax][2][]query.Message // by source and partition
-	want   []string                                     // the rows since the last step
+	unread [2][2][]query.Message // by source and partition
+	want   []string              // the rows since the last step
+}
+
+func (o *oldRunner) behind() (source int) {
+	if _, joins := o.model.(query.Paced); joins {
+		leftMs, hasLeft := query.AsWindowed(o.model).Latest(0)
+		if rightMs, hasRight := query.AsWindowed(o.model).Latest(1); hasLeft && (!hasRight || rightMs < leftMs) {
+			return 1
+		}
+	}
+	return 0
 }
 
 // pick follows the order that the format fixes: the side that is behind, then by timestamp and partition.
 func (o *oldRunner) pick() (source int, from *[]query.Message) {
-	first := 0
-	if paced, ok := o.model.(query.Paced); ok {
-		first, _ = paced.Order()
-	}
+	first := o.behind()
 	for _, source = range [...]int{first, 1 - first} {
 		for i := range o.unread[source] {
 			if p := &o.unread[source][i]; len(*p) > 0 && (from == nil || (*p)[0].TimeMs < (*from)[0].TimeMs) {
@@ -182,10 +189,7 @@ func (o *oldRunner) goOn(topics []string) {
 	base, _ := query.AsWindowed(o.model).Latest(0)
 	for _, ms := range []int64{base, base + 5, base + 10, base + 20, base + 1000} {
 		for range topics {
-			source := 0
-			if paced, ok := o.model.(query.Paced); ok {
-				source, _ = paced.Order()
-			}
+			source := o.behind()
 			m := query.Message{
 				Offset: o.f.topic(topics[source]).Partition(0).Next(), TimeMs: o.env.Stamp(),
 				Value: fmt.Appendf(nil, `{"id":1,"ts":%d}`, ms),

@@ -125,29 +125,60 @@ func (r *Executor) isBehind(ms, latestMs int64) bool {
 	return ms < latestMs && r.windows.Reach(ms) < latestMs
 }
 
-// pick returns the cursor whose message is next, or nil if none can be taken now. In a join, the side that is behind is
-// read first, and the other only as far as a pair can reach, so that few messages wait for a partner.
+// pick returns the cursor whose message is next, or nil if none can be taken now. The source that is behind is read
+// first, and the others only as far as a pair can reach, so that few messages wait for a partner.
 func (r *Executor) pick() *pipeCursor {
 	if r.paced == nil {
-		return r.first(0)
+		return r.first(r.oldestSource())
 	}
-	behind, both := r.paced.Order()
-	if !both && r.fellBack(1-behind) {
-		if c := r.first(1 - behind); c != nil {
-			return c
+	behind := r.slowestSource()
+	for i := range r.sources {
+		if r.isFarAhead(i, behind) && r.fellBack(i, behind) {
+			if c := r.first(i); c != nil {
+				return c
+			}
 		}
 	}
-	if c := r.first(behind); c != nil || (!both && r.rebuild == nil) {
-		return c
+	c := r.first(behind)
+	for i := 0; c == nil && i < len(r.sources); i++ {
+		if r.rebuild != nil || !r.isFarAhead(i, behind) {
+			c = r.first(i)
+		}
 	}
-	return r.first(1 - behind)
+	return c
 }
 
-// fellBack reports whether a side only seems far ahead because of one wrong time, which its next message disproves.
-func (r *Executor) fellBack(side int) bool {
-	h := r.sources[side].heap
-	other, ok := r.windows.Latest(1 - side)
-	return ok && len(h) > 0 && h[0].rank.ms <= other+r.paced.SpanMs()
+// oldestSource is the one whose next message has the earliest time.
+func (r *Executor) oldestSource() (oldest int) {
+	for i := 1; i < len(r.sources); i++ {
+		own, other := r.sources[i].heap, r.sources[oldest].heap
+		if len(other) == 0 || (len(own) > 0 && own[0].rank.ms < other[0].rank.ms) {
+			oldest = i
+		}
+	}
+	return oldest
+}
+
+// slowestSource is the first of those whose event time is furthest behind.
+func (r *Executor) slowestSource() (slowest int) {
+	for i := 1; i < len(r.sources); i++ {
+		if r.latest(i) < r.latest(slowest) {
+			slowest = i
+		}
+	}
+	return slowest
+}
+
+// isFarAhead reports whether nothing can come of a source's messages before one that is behind has some.
+func (r *Executor) isFarAhead(source, behind int) bool {
+	ms, behindMs := r.latest(source), r.latest(behind)
+	return ms != noTime && (behindMs == noTime || ms-behindMs > r.paced.SpanMs())
+}
+
+// fellBack reports whether a source only seems far ahead because of one wrong time, which its next message disproves.
+func (r *Executor) fellBack(source, behind int) bool {
+	h, behindMs := r.sources[source].heap, r.latest(behind)
+	return behindMs != noTime && len(h) > 0 && h[0].rank.ms <= behindMs+r.paced.SpanMs()
 }
 
 // first is the cursor with a source's earliest message. If that has to wait, the source is done for this step.
@@ -203,7 +234,7 @@ func (r *Executor) retryIn(ms int64) {
 // waitedOut notes that messages which are behind keep a source from reaching ms. Only an idle timeout ends that wait:
 // it then returns the time that the source may reach without them, and otherwise noTime.
 func (r *Executor) waitedOut(s *pipeSource, ms int64) int64 {
-	if s.heldSince == 0 || r.latest()[s.index] >= s.heldMs {
+	if s.heldSince == 0 || r.latest(s.index) >= s.heldMs {
 		s.heldSince, s.heldMs = r.scannedAt, ms
 	}
 	if r.outwaited(s.heldSince) {
@@ -221,7 +252,7 @@ func (r *Executor) outwaited(since int64) bool {
 // slowest finds the partition that is furthest behind among those that were read to their end, and how far it lets the
 // others go. One that has been silent, also after the log's time sinceMs, does not count. There may be none.
 func (r *Executor) slowest(s *pipeSource, sinceMs uint64) (freeMs int64, slowest *pipeCursor) {
-	latest := r.latest()[s.index]
+	latest := r.latest(s.index)
 	freeMs = math.MaxInt64
 	for _, c := range s.cursors {
 		if c.read < c.end || max(c.heardMs, sinceMs)+pipeSilenceMs <= s.asOfMs {
@@ -255,7 +286,7 @@ func (s *sourceOrder) forgetFree() { s.freeMs, s.freeYoungMs = noTime, noTime }
 func (r *Executor) noteDrained(c *pipeCursor) {
 	s := &r.sources[c.source]
 	if r.windows != nil {
-		ms := r.lets(c, r.latest()[s.index])
+		ms := r.lets(c, r.latest(s.index))
 		s.freeYoungMs = min(s.freeYoungMs, ms)
 		if c.heardMs+pipeSilenceMs > s.asOfMs {
 			s.freeMs = min(s.freeMs, ms)

@@ -43,7 +43,7 @@ func (s *pipeSource) forgetPreview() {
 func (r *Executor) preview() (done bool, err error) {
 	var page scanPage
 	left := pipeTableBytes
-	for i := range r.pipe.Spec().Inputs {
+	for i := range r.sources {
 		s := &r.sources[i]
 		for j := 0; s.previewed && j < len(s.cursors); j++ {
 			for c := s.cursors[j]; max(c.previewedTo, c.read) < c.end; left -= page.size() + 1 {
@@ -61,7 +61,7 @@ func (r *Executor) preview() (done bool, err error) {
 }
 
 func (r *Executor) previewPage(s *pipeSource, c *pipeCursor, page *scanPage) error {
-	at := c.between(max(c.previewedTo, c.read), c.end, false)
+	at := c.between(max(c.previewedTo, c.read), c.end, r.headers)
 	at.mark = c.previewMark
 	page.reset()
 	if err := r.fill(page, at, pipePreviewMessages, scanPageBytes); err != nil {
@@ -69,7 +69,7 @@ func (r *Executor) previewPage(s *pipeSource, c *pipeCursor, page *scanPage) err
 	}
 	var m query.Message
 	c.label(&m)
-	low, latest := previewLow{at.next, math.MaxInt64}, r.latest()[s.index]
+	low, latest := previewLow{at.next, math.MaxInt64}, r.latest(s.index)
 	for i := range page.messages {
 		page.get(i, &m)
 		ms, ok := int64(m.TimeMs), true

@@ -18,8 +18,8 @@ import (
 
 // rebuild is one that is in progress.
 type rebuild struct {
-	untilMs     [engine.PipelineInputsMax]int64 // the event time that each source gets; may be noTime
-	latestMs    [engine.PipelineInputsMax]int64 // that it had; lower if a replacement allows more lateness
+	untilMs     []int64 // the event time that each source gets; may be noTime
+	latestMs    []int64 // that it had; lower if a replacement allows more lateness
 	wholeFromMs int64
 	incomplete  bool // messages of the open windows are gone
 	givenUp     bool // it reads none, because of damage
@@ -42,14 +42,12 @@ func (r *Executor) rebuildIsDue() bool {
 	case r.grouped:
 		return r.watermark() != nil
 	}
-	latest := r.latest() // a join's next message may already have a partner
-	return max(latest[0], latest[1]) != noTime
+	return slices.Max(r.allLatest()) != noTime // a join's next message may already have a partner
 }
 
 // pastOfDiscarded is wholeFromMs for when the state that has these watermarks is discarded.
-func (r *Executor) pastOfDiscarded(watermarkMs [engine.PipelineInputsMax]int64) int64 {
-	if r.windows == nil || r.wholeFromMs == pastUnread || r.startsAtLatest(0) ||
-		!slices.Contains(watermarkMs[:len(r.pipe.Spec().Inputs)], noTime) {
+func (r *Executor) pastOfDiscarded(watermarkMs []int64) int64 {
+	if r.windows == nil || r.wholeFromMs == pastUnread || r.startsAtLatest(0) || !slices.Contains(watermarkMs, noTime) {
 		return pastUnread
 	}
 	return pastDropped
@@ -58,7 +56,7 @@ func (r *Executor) pastOfDiscarded(watermarkMs [engine.PipelineInputsMax]int64) 
 // beforeFirstRow limits the first time that a source gets while a rebuild waits for a watermark. The rows that it would
 // make due have to be rebuilt first.
 func (r *Executor) beforeFirstRow(source int, ms int64) int64 {
-	if r.wholeFromMs != pastUnread || r.rebuild != nil || r.windows == nil || r.latest()[source] != noTime {
+	if r.wholeFromMs != pastUnread || r.rebuild != nil || r.windows == nil || r.latest(source) != noTime {
 		return ms
 	}
 	if dueMs, due := r.windows.NextDue(source); due {
@@ -74,10 +72,9 @@ func (r *Executor) startsAtLatest(source int) bool {
 }
 
 func (r *Executor) beginRebuild() error {
-	v, watermarks := &rebuild{latestMs: r.latest(), wholeFromMs: noTime}, r.watermarks()
+	v := &rebuild{untilMs: r.watermarks(), latestMs: r.allLatest(), wholeFromMs: noTime}
 	lowestMs := int64(math.MaxInt64)
-	for i, ms := range watermarks {
-		v.untilMs[i] = ms
+	for i, ms := range v.untilMs {
 		if ms != noTime {
 			v.untilMs[i], lowestMs = ms+r.windows.LatenessMs(), min(lowestMs, ms)
 		}
@@ -90,7 +87,7 @@ func (r *Executor) beginRebuild() error {
 	}
 	r.schemas = uint32(len(r.env.Engine.Schemas()))
 	fromMs, all := r.windows.NeedsFrom(lowestMs)
-	for i := range r.pipe.Spec().Inputs {
+	for i := range r.sources {
 		s, beforeStart := &r.sources[i], r.startsAtLatest(i)
 		for _, c := range s.cursors {
 			if err := r.stepBack(s, c, fromMs, all, beforeStart); err != nil {
@@ -109,7 +106,7 @@ func (r *Executor) startOver(v *rebuild) error {
 	if err != nil {
 		return err
 	}
-	for i := range r.pipe.Spec().Inputs {
+	for i := range r.sources {
 		s := &r.sources[i]
 		s.previewed = true
 		s.promisedMs, s.limitMs = v.untilMs[i], v.untilMs[i]
@@ -134,7 +131,7 @@ func (r *Executor) giveUpRebuild(err error) error {
 		return err
 	}
 	v.givenUp = true
-	v.wholeFromMs, v.incomplete = max(v.untilMs[0], v.untilMs[1])+1, true
+	v.wholeFromMs, v.incomplete = slices.Max(v.untilMs)+1, true
 	return r.startOver(v)
 }
 
@@ -149,7 +146,7 @@ func (r *Executor) stepBack(s *pipeSource, c *pipeCursor, fromMs int64, all, bef
 	if s.clock != nil {
 		sinceMs = uint64(max(fromMs-max(s.leadMs, r.allowedLeadMs())-pipeLeadMsMin, 0))
 	}
-	stored := c.between(min(max(first, c.partition.Floor()), c.read), c.read, false)
+	stored := c.between(min(max(first, c.partition.Floor()), c.read), c.read, r.headers)
 	search := scan{Input: new(Input), engine: r.env.Engine, reader: r.reader, proceed: func() error { return nil }}
 	from, err := search.seek(stored, sinceMs, func(_, timeMs, storedMs uint64) bool {
 		return timeMs >= sinceMs || (s.clock != nil && storedMs >= sinceMs)
@@ -199,7 +196,7 @@ func (r *Executor) rebuildSome() error {
 	if err := r.mustLeave(); err != nil {
 		return err
 	}
-	counts, first := r.counts, r.firstSkipped
+	counts, first := r.counts, slices.Clone(r.firstSkipped)
 	defer func() {
 		r.counts, r.firstSkipped = counts, first
 		r.found = nil
@@ -229,7 +226,7 @@ func (r *Executor) rebuildSome() error {
 func (r *Executor) noteDeleted() error {
 	for _, c := range r.touched {
 		if floor := c.partition.Floor(); c.from+c.taken < c.read && c.from < floor {
-			goneMs, err := r.deletedBefore(&r.sources[c.source], c, c.between(min(floor, c.end), c.end, false))
+			goneMs, err := r.deletedBefore(&r.sources[c.source], c, c.between(min(floor, c.end), c.end, r.headers))
 			if err != nil {
 				return err
 			}
@@ -242,12 +239,12 @@ func (r *Executor) noteDeleted() error {
 // endRebuild is for when all messages were read, and all rows that are due were passed over.
 func (r *Executor) endRebuild() error {
 	v := r.rebuild
-	for i := range r.pipe.Spec().Inputs {
-		if r.latest()[i] < v.untilMs[i] {
+	for i := range r.sources {
+		if r.latest(i) < v.untilMs[i] {
 			return r.advance(i, v.untilMs[i])
 		}
 	}
-	for i := range r.pipe.Spec().Inputs {
+	for i := range r.sources {
 		if v.latestMs[i] < v.untilMs[i] { // or less lateness would move the watermark later on
 			r.windows.StartAt(i, v.latestMs[i])
 		}

@@ -179,7 +179,7 @@ func firstText(spec *engine.PipelineSpec) []byte {
 func (r *Executor) recoverNothing() error {
 	watermarkMs := r.watermarks()
 	if r.recovery.Journaled {
-		watermarkMs = r.recovery.Summary.WatermarkMs
+		watermarkMs = r.summarizedWatermarks(&r.recovery.Summary)
 		r.standInFor(r.recovery.text, watermarkMs)
 	}
 	r.recovery, r.lostInReplay = nil, 0
@@ -187,13 +187,13 @@ func (r *Executor) recoverNothing() error {
 }
 
 // standInFor takes the definition that is discarded, without its state, to learn which rows it has written.
-func (r *Executor) standInFor(text []byte, watermarkMs [engine.PipelineInputsMax]int64) {
+func (r *Executor) standInFor(text []byte, watermarkMs []int64) {
 	if text == nil {
 		text = firstText(r.pipe.Spec())
 	}
 	if d, err := r.compile(0, text); err == nil && d.windows != nil {
 		d.windows.Upgrade()
-		for i, ms := range watermarkMs[:len(r.pipe.Spec().Inputs)] {
+		for i, ms := range watermarkMs {
 			d.windows.StartAt(i, ms)
 		}
 		r.use(d)
@@ -205,8 +205,8 @@ func (r *Executor) endRecovery() error {
 	if c, ok := r.op.(query.Counted); ok && !v.Journaled {
 		r.counts = c.Counts()
 	}
-	for i := range r.pipe.Spec().Inputs {
-		if r.paced != nil && r.sources[i].stamps == 0 && r.latest()[i] == noTime {
+	for i := range r.sources {
+		if r.paced != nil && r.sources[i].stamps == 0 && r.latest(i) == noTime {
 			if err := r.peekStamps(&r.sources[i]); errors.Is(err, problem.TierUnavailable) {
 				return err
 			}
@@ -214,7 +214,7 @@ func (r *Executor) endRecovery() error {
 	}
 	// Without the lost messages, windows may still be open whose rows were written.
 	for i := 0; r.lostInReplay > 0 && v.Journaled && r.windows != nil && i < len(r.pipe.Spec().Inputs); i++ {
-		if ms := v.Summary.WatermarkMs[i]; ms > r.watermarks()[i] {
+		if ms := r.summarizedWatermarks(&v.Summary)[i]; ms > r.watermarks()[i] {
 			v.rowsLeft = math.MaxInt64
 			if err := r.replayAdvance(i, ms+r.windows.LatenessMs()); err != nil {
 				return err
@@ -419,12 +419,8 @@ func (r *Executor) replayOldStep(step *engine.PipelineRead) error {
 }
 
 func (r *Executor) pickOld() *pipeCursor {
-	first := 0
-	if r.paced != nil {
-		first, _ = r.paced.Order()
-	}
-	for _, source := range [...]int{first, 1 - first} {
-		if h := r.sources[source].heap; len(h) > 0 {
+	for i := range r.sources {
+		if h := r.sources[(r.slowestSource()+i)%len(r.sources)].heap; len(h) > 0 {
 			return h[0].of
 		}
 	}

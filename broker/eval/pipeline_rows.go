@@ -42,6 +42,8 @@ func (r *Executor) takeRow(row query.Row) {
 	}
 	hasKey := row.Key != nil && len(row.Key) <= record.KeyBytesMax
 	switch {
+	case row.Lost != nil:
+		r.dropRow(&row, row.Lost)
 	case int64(row.TimeMs) < r.writtenMs && r.paced != nil && row.SinceMs != query.Pair:
 	case r.isPart(&row):
 		r.withheld++

@@ -2,6 +2,7 @@ package eval
 
 import (
 	"encoding/binary"
+	"slices"
 	"time"
 
 	"ayder/engine"
@@ -108,8 +109,24 @@ func (r *Executor) summary() engine.PipelineSummary {
 	return engine.PipelineSummary{
 		Scanned: r.counts.Scanned, Skipped: r.counts.Skipped, Late: r.counts.Late,
 		StateBytes: uint64(r.op.StateBytes()), MemoryBytes: uint64(r.memoryBytes() - r.tablesBytes()),
-		WatermarkMs: r.watermarks(), Revision: r.savedRevision,
+		WatermarkMs: summarizeWatermarks(r.watermarks()), Revision: r.savedRevision,
 	}
+}
+
+// summarizeWatermarks keeps the lowest of the sources after the first, which is all that their rows depend on.
+func summarizeWatermarks(ms []int64) [2]int64 {
+	if len(ms) == 1 {
+		return [2]int64{ms[0], noTime}
+	}
+	return [2]int64{ms[0], slices.Min(ms[1:])}
+}
+
+// summarizedWatermarks is the reverse.
+func (r *Executor) summarizedWatermarks(s *engine.PipelineSummary) (ms []int64) {
+	for i := range r.sources {
+		ms = append(ms, s.WatermarkMs[min(i, 1)])
+	}
+	return ms
 }
 
 func (r *Executor) addPiece(s *Step) {

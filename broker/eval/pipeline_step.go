@@ -128,7 +128,7 @@ func (r *Executor) mustLeave() error {
 func (r *Executor) read() error {
 	r.waitsFor = timeWait{}
 	if r.overdue() {
-		return r.logAdvance(0, r.latest()[0])
+		return r.logAdvance(0, r.latest(0))
 	}
 	if err := r.queueUnread(); err != nil {
 		return err
@@ -168,9 +168,8 @@ func (r *Executor) overdue() bool {
 	if r.windows == nil {
 		return false
 	}
-	latest := r.latest()
-	for i := range r.pipe.Spec().Inputs {
-		if dueMs, due := r.windows.NextDue(i); !due || latest[i] == noTime || dueMs > latest[i] {
+	for i := range r.sources {
+		if dueMs, due := r.windows.NextDue(i); !due || r.latest(i) == noTime || dueMs > r.latest(i) {
 			return false
 		}
 	}
@@ -244,6 +243,7 @@ func (r *Executor) push(c *pipeCursor, action journalAction) (late, skipped bool
 	r.unsavedBytes += max(len(m.Key)+len(m.Value), 1) // an empty one is replayed too
 	r.rowBytesLeft, r.unwritable = pipeMessageRows, nil
 	r.pushing = c
+	rows, arena := len(r.rows), len(r.arena)
 	switch action {
 	case actionSkip:
 		r.pushing = nil
@@ -259,7 +259,9 @@ func (r *Executor) push(c *pipeCursor, action journalAction) (late, skipped bool
 		r.takenWork += r.metered.TakeWork(int(c.source))
 	}
 	late, why := r.op.Dropped()
-	why = cmp.Or(why, r.unwritable)
+	if why = cmp.Or(why, r.unwritable); why != nil && r.windows == nil { // a part of its rows would look like all
+		r.rows, r.arena = r.rows[:rows], r.arena[:arena]
+	}
 	if late {
 		r.addLetter(c, "late")
 	} else if why != nil {
@@ -273,7 +275,12 @@ func (r *Executor) push(c *pipeCursor, action journalAction) (late, skipped bool
 var errSkippedByHand = errors.New("it was skipped, because it had failed the pipeline")
 
 func (r *Executor) noteSkipped(c *pipeCursor, why error) {
-	r.firstSkipped[c.source].Note(&r.message, why)
+	if first := &r.firstSkipped[c.source]; first.Reason == "" {
+		first.Note(&r.message, why)
+		if len(r.sources) > 2 { // they have no names such as left and right
+			first.Topic = c.name
+		}
+	}
 	if r.wantsLetters() {
 		r.addLetter(c, why.Error())
 	}

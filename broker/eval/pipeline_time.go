@@ -5,7 +5,6 @@ import (
 	"math/bits"
 	"slices"
 
-	"ayder/engine"
 	"ayder/internal/record"
 	"ayder/query"
 )
@@ -116,7 +115,7 @@ func (r *Executor) catchUp(c *pipeCursor) (moved bool, err error) {
 	if s.previewed {
 		ms = min(max(ms, min(c.placeMs, s.promisedMs), r.waitedOut(s, s.reachedMs)), s.limitMs)
 	}
-	latest := r.latest()[s.index]
+	latest := r.latest(s.index)
 	dueMs, due := r.windows.NextDue(s.index)
 	if ms <= max(latest, query.TimeMsMin) || (latest != noTime && r.paced == nil && (!due || ms < dueMs)) {
 		return false, nil
@@ -130,8 +129,7 @@ func (r *Executor) moveTime() (moved bool, err error) {
 	if r.windows == nil {
 		return false, nil
 	}
-	latest := r.latest()
-	for i := range r.pipe.Spec().Inputs {
+	for i := range r.sources {
 		s := &r.sources[i]
 		if len(s.heap) > 0 {
 			if s.previewed {
@@ -141,14 +139,14 @@ func (r *Executor) moveTime() (moved bool, err error) {
 			}
 			continue
 		}
-		needMs, blocks, forRows := r.timeNeeded(i, latest)
+		needMs, blocks, forRows := r.timeNeeded(i)
 		if !forRows {
-			needMs = r.timeToFree(i, latest)
+			needMs = r.timeToFree(i)
 		}
 		if needMs == math.MaxInt64 {
 			continue
 		}
-		ms, waitMs := latest[i], never
+		ms, waitMs := r.latest(i), never
 		if ms < needMs || ms == noTime {
 			ms, waitMs = r.timeWithoutMessages(s, needMs)
 		}
@@ -183,36 +181,39 @@ func (r *Executor) advance(source int, ms int64) error {
 	return nil
 }
 
-// timeNeeded returns the time that a source must reach for the next row, or for the other side of a join to be read,
-// which it then blocks.
-func (r *Executor) timeNeeded(source int, latest [engine.PipelineInputsMax]int64) (ms int64, blocks, needed bool) {
+// timeNeeded returns the time that a source must reach for the next row, or for another source to be read, which it
+// then blocks.
+func (r *Executor) timeNeeded(source int) (ms int64, blocks, needed bool) {
 	ms, needed = r.windows.NextDue(source)
 	if r.paced == nil {
 		return ms, false, needed
 	}
-	other := 1 - source
-	if latest[source] >= ms && latest[other] < ms {
+	behind := r.slowestSource()
+	if r.latest(source) >= ms && r.latest(behind) < ms {
 		needed = false
 	}
-	if behind, both := r.paced.Order(); behind != source || both || len(r.sources[other].heap) == 0 {
-		return ms, false, needed
+	for other := 0; behind == source && other < len(r.sources); other++ {
+		if len(r.sources[other].heap) == 0 || !r.isFarAhead(other, source) {
+			continue
+		}
+		if free := r.latest(other) - r.paced.SpanMs(); !needed || free < ms {
+			ms = free
+		}
+		blocks, needed = true, true
 	}
-	if free := latest[other] - r.paced.SpanMs(); !needed || free < ms {
-		ms = free
-	}
-	return ms, true, true
+	return ms, blocks, needed
 }
 
 // timeToFree returns the time to which a side of a join should move although no row waits for that, so that its buffer
 // does not keep the shared memory, or the greatest int64. It moves by a whole window at least, so that this takes few
-// steps, and both sides have the same goal, so that neither runs on if the other cannot follow.
-func (r *Executor) timeToFree(source int, latest [engine.PipelineInputsMax]int64) int64 {
+// steps, and all sources have the same goal, so that none runs on if another cannot follow.
+func (r *Executor) timeToFree(source int) int64 {
 	if r.paced == nil || r.op.StateBytes() <= pipeIdleBytes {
 		return math.MaxInt64
 	}
 	ms, ok := r.paced.NextExpiry()
-	ms = max(ms, min(latest[0], latest[1])+r.paced.SpanMs())
-	if !ok || latest[source] >= ms {
+	ms = max(ms, r.latest(r.slowestSource())+r.paced.SpanMs())
+	if !ok || r.latest(source) >= ms {
 		return math.MaxInt64
 	}
 	return ms
@@ -250,10 +251,14 @@ func (r *Executor) timeByClock(s *pipeSource, needMs int64) (ms, waitMs int64) {
 	return ms, needMs - ms
 }
 
-// followsOther reports whether a side of a join goes by the clock until its first message.
+// followsOther reports whether a source goes by the clock until its first message, like another with rows of its own.
 func (r *Executor) followsOther(s *pipeSource) bool {
-	other := &r.sources[1-s.index]
-	return r.paced != nil && r.paced.Outer(other.index) && other.followsClock()
+	for i := 0; r.paced != nil && i < len(r.sources); i++ {
+		if i != s.index && r.paced.Outer(i) && r.sources[i].followsClock() {
+			return true
+		}
+	}
+	return false
 }
 
 // stampedMs is a time before those of all messages that the server has stamped, and that the last scan has not found.
@@ -271,7 +276,7 @@ func (r *Executor) timeByStrays(s *pipeSource, needMs int64) (ms, waitMs int64) 
 	if s.previewed {
 		return min(ms, s.limitMs), waitMs
 	}
-	if ms > r.latest()[s.index] {
+	if ms > r.latest(s.index) {
 		if freeMs, c := r.slowest(s, r.startedMs); freeMs < ms {
 			return freeMs, int64(max(c.heardMs, r.startedMs) + pipeSilenceMs - s.asOfMs)
 		}
@@ -280,7 +285,7 @@ func (r *Executor) timeByStrays(s *pipeSource, needMs int64) (ms, waitMs int64) 
 }
 
 // timeWhenIdle lets the time of a silent source run on from its last message. Going straight to the clock would make
-// the rest of a history late whose import has paused. A silent side of a join also follows the other one.
+// the rest of a history late whose import has paused. One of several also follows the others.
 func (r *Executor) timeWhenIdle(s *pipeSource, needMs int64) (ms, waitMs int64) {
 	timeoutMs := r.times.IdleTimeoutMs
 	if timeoutMs == nil || r.rebuild != nil || s.followsClock() {
@@ -290,17 +295,18 @@ func (r *Executor) timeWhenIdle(s *pipeSource, needMs int64) (ms, waitMs int64) 
 	if silentMs < *timeoutMs || s.asOfMs == 0 { // a writer that has yet to recover is not silent
 		return noTime, *timeoutMs - silentMs
 	}
-	latest := r.latest()
 	if !s.idle {
-		s.idle, s.idleFromMs = true, max(latest[s.index], s.reachedMs, s.promisedMs)
+		s.idle, s.idleFromMs = true, max(r.latest(s.index), s.reachedMs, s.promisedMs)
 	}
 	ms, waitMs = noTime, never
 	if s.idleFromMs != noTime {
 		ms = min(s.idleFromMs+silentMs, max(s.idleFromMs, int64(r.clockMs)+r.times.ShiftMs))
 		waitMs = needMs - ms
 	}
-	if r.paced != nil {
-		ms = max(ms, latest[1-s.index])
+	for i := range r.sources {
+		if i != s.index {
+			ms = max(ms, r.latest(i))
+		}
 	}
 	return ms, waitMs
 }

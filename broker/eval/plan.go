@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	"ayder/broker/problem"
@@ -149,12 +150,19 @@ func (p *Plan) parse(statement parser) (err error) {
 	return queryError(err)
 }
 
-// Sides returns the names that requests use for a query's one source or a join's two.
-func Sides(sources int) []string {
-	if sources == 1 {
+// Sides returns the names that requests and answers use for a query's one source, or a join's two. A statement may have
+// more.
+func Sides(sources int) (names []string) {
+	switch sources {
+	case 1:
 		return []string{"source"}
+	case 2:
+		return []string{"left", "right"}
 	}
-	return []string{"left", "right"}
+	for i := range sources {
+		names = append(names, "source"+strconv.Itoa(i+1))
+	}
+	return names
 }
 
 // Reads are the pipeline's Sources, and then its Lookups.
@@ -179,16 +187,16 @@ func (p *Plan) Lookups() []*query.Source {
 	if p.statement == nil {
 		return nil
 	}
-	return p.Reads()[len(p.statement.Select.From):]
+	return p.Reads()[len(p.statement.Select.Streams()):]
 }
 
 // CheckLookup refuses the i-th of Lookups if it is not compacted.
 func (p *Plan) CheckLookup(i int, in *Input) error { return p.statement.checkLookup(i, in) }
 
-// Remembers reports whether the pipeline's state holds parts of messages: a join's rows, or the groups of windows.
+// Remembers reports whether the pipeline's state holds parts of messages: a join's rows, groups or partitions.
 func (p *Plan) Remembers() bool {
 	if s := p.statement; s != nil {
-		return s.Select.Join != nil || s.Select.Window != nil
+		return s.Select.Remembers()
 	}
 	return p.join != nil || p.query.Window != nil
 }
@@ -196,7 +204,7 @@ func (p *Plan) Remembers() bool {
 // hasWindows reports whether the pipeline aggregates.
 func (p *Plan) hasWindows() bool {
 	if s := p.statement; s != nil {
-		return s.Select.Window != nil
+		return s.Select.HasWindows()
 	}
 	return p.query != nil && len(p.query.Aggregate.Measures) > 0
 }
@@ -204,7 +212,7 @@ func (p *Plan) hasWindows() bool {
 // Keyless reports whether no row can have a key.
 func (p *Plan) Keyless() bool {
 	if p.statement != nil {
-		return !p.statement.hasKeys()
+		return !p.statement.Select.HasKeys()
 	}
 	return p.query != nil && len(p.query.Aggregate.Measures) > 0 && len(p.query.Aggregate.GroupBy) == 0
 }

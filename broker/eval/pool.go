@@ -11,6 +11,7 @@ import (
 	"ayder/internal/budget"
 	"ayder/internal/metrics"
 	"ayder/netpoll"
+	"ayder/query/sql"
 )
 
 // slotBytes is what a job counts for in a Semaphore: the least that it does not let pass.
@@ -65,7 +66,7 @@ type Pool struct {
 type Worker struct {
 	pool     *Pool
 	readers  [2]Reader // a join reads two streams at a time
-	pages    [2]scanPage
+	pages    [sql.StreamsMax]scanPage
 	began    int64 // its turn
 	hasTurn  bool
 	replaced bool          // by a stand-in, so its goroutine ends with the job

@@ -6,10 +6,14 @@ import (
 	"strings"
 
 	"ayder/broker/problem"
+	"ayder/engine"
 	"ayder/query"
 	"ayder/query/schema"
 	"ayder/query/sql"
 )
+
+// A pipeline has an input for each stream.
+const _ = uint(engine.PipelineInputsMax - sql.StreamsMax)
 
 // Statement is a parsed SQL statement with its text. It is immutable.
 type Statement struct {
@@ -140,21 +144,12 @@ func (s *Statement) located(err error) error {
 	return queryError(err)
 }
 
-// hasKeys reports whether a row of the pipeline can have a key.
-func (s *Statement) hasKeys() bool {
-	for _, c := range s.Select.Columns {
-		if c.Name == query.MetaKey {
-			return true
-		}
-	}
-	return !s.Select.Grouped || len(s.Select.Groups) > 0
-}
-
 // checkLookup refuses the input of the i-th lookup unless it is compacted, which alone keeps a row for each key.
 func (s *Statement) checkLookup(i int, in *Input) error {
 	for _, t := range in.topics {
 		if !t.Compacted() {
-			return s.ErrorAt(s.Select.Lookups[i].At, problem.BadQuery.With("JOIN TABLE needs a compacted topic, and "+
+			at := s.Tables()[len(s.Select.Streams())+i].At
+			return s.ErrorAt(at, problem.BadQuery.With("JOIN TABLE needs a compacted topic, and "+
 				"%q is not one; turn its compaction on, or join it within a time interval", t.Name()))
 		}
 	}

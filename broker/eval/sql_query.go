@@ -33,7 +33,8 @@ type SQLQuery struct {
 }
 
 func (q *SQLQuery) answer(t *Task, w *Worker) ([]byte, error) {
-	defer t.pinInputs(len(q.Select.From))()
+	defer t.pinInputs(len(q.Select.Streams()))()
+	defer clear(w.pages[len(w.readers):]) // few statements need so many
 	stream := &rowStream{rowRenderer: rowRenderer{format: q.Format}, task: t, plan: q.Select, send: q.Send}
 	rows, err := q.run(t, w, q.limits(t, stream))
 	if err != nil {
@@ -80,7 +81,7 @@ func (q *SQLQuery) checkWhole(t *Task, rows *query.Rows, streamed bool) error {
 	if rows.Truncated && !(asked && canTell) {
 		return t.truncated(rows.TruncatedBy, smallerSelect(q.Select, rows.TruncatedBy))
 	}
-	overtaken := slices.ContainsFunc(t.Inputs[:len(q.Select.From)], func(in Input) bool { return in.overtaken })
+	overtaken := slices.ContainsFunc(t.Inputs[:len(q.Select.Streams())], func(in Input) bool { return in.overtaken })
 	// It has waited for its client, so it may lack any part of the messages.
 	if streamed && !t.Partial && (overtaken || len(t.appendDeleted(nil)) > 0) {
 		return errOvertaken
@@ -112,13 +113,20 @@ func (q *SQLQuery) run(t *Task, w *Worker, limits query.Limits) (*query.Rows, er
 	}
 	var scans []*scan
 	var sources []iter.Seq[*query.Message]
-	if q.Select.Join == nil {
-		scans = append(scans, t.scan(0, w))
-		sources = append(sources, scans[0].byPartition(t.env))
-	} else if scans, err = t.joinScans(w); err != nil {
-		return nil, err
-	} else {
-		sources = append(sources, scans[0].byTime(program.Clock(0)), scans[1].byTime(program.Clock(1)))
+	clocks, headers := program.JoinClocks(), q.Select.ReadsHeaders()
+	for i := range q.Select.Streams() {
+		s := t.scan(i, w)
+		scans = append(scans, s)
+		for j := range s.extents {
+			s.extents[j].headers = headers
+		}
+		if clock, joined := clocks[i]; !joined {
+			sources = append(sources, s.byPartition(t.env))
+		} else if err = t.reserveMerge(s); err != nil {
+			return nil, err
+		} else {
+			sources = append(sources, s.byTime(clock))
+		}
 	}
 	rows, err := program.Run(limits, tables, sources...)
 	for _, s := range scans {
@@ -131,7 +139,7 @@ func (q *SQLQuery) run(t *Task, w *Worker, limits query.Limits) (*query.Rows, er
 
 func (q *SQLQuery) loadTables(t *Task, w *Worker, tables []*query.LookupTable) error {
 	for i, table := range tables {
-		source := len(q.Select.From) + i
+		source := len(q.Select.Streams()) + i
 		if err := q.checkLookup(i, &t.Inputs[source]); err != nil {
 			return err
 		}
@@ -148,7 +156,7 @@ func (q *SQLQuery) warnings(t *Task, rows *query.Rows) (all []string) {
 		if len(t.Inputs[i].topics) == 0 {
 			all = append(all, NoTopicWarning(table.Pattern))
 		}
-		if t.Inputs[i].overtaken && i < len(q.Select.From) {
+		if t.Inputs[i].overtaken && i < len(q.Select.Streams()) {
 			all = append(all, fmt.Sprintf("messages of %q were deleted while the query ran, and are not in the result",
 				table.Topic+table.Pattern))
 		}

@@ -112,7 +112,7 @@ func (t *Task) hasTime() bool { return t.ctx.Err() == nil && t.spent() < t.Timeo
 
 // reader waits out a failure of the tier store only if another worker has its place, or local queries would too.
 func (t *Task) reader(i int, w *Worker) Reader {
-	return t.env.Patiently(w.readers[i], func() bool { return w.replaced && t.hasTime() })
+	return t.env.Patiently(w.readers[i%len(w.readers)], func() bool { return w.replaced && t.hasTime() })
 }
 
 func (t *Task) limits() query.Limits {

@@ -2,6 +2,7 @@ package eval
 
 import (
 	"fmt"
+	"slices"
 
 	"ayder/broker/problem"
 	"ayder/query"
@@ -37,6 +38,10 @@ func smallerSelect(s *query.Select, by string) string {
 	switch {
 	case by == "output":
 		return "a larger one is streamed, which needs HTTP/1.1 in the client and in every proxy"
+	case slices.ContainsFunc(s.Blocks(), func(b *query.Select) bool { return b.Over != nil }):
+		return "OVER sorts all its rows, so narrow WHERE before it, select fewer columns, or run it as a pipeline"
+	case len(s.Blocks()) > 1:
+		return "make fewer groups, join within shorter intervals, leave out ORDER BY, or narrow WHERE in the subqueries"
 	case s.Join != nil && s.Grouped:
 		return "join within a shorter interval, make fewer groups, or narrow WHERE"
 	case s.Join != nil:

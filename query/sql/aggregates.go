@@ -31,17 +31,14 @@ var (
 func (b *binder) aggregate(n *node, s scope) *query.Expr {
 	switch {
 	case s.inAggregate:
-		b.fail(n.at, "aggregates cannot be nested: write the inner ones to a topic with CREATE PIPELINE, and read that")
+		b.fail(n.at, "aggregates cannot be nested: write the inner ones in a subquery")
 	case s.clause == "WHERE":
 		b.fail(n.at, "an aggregate cannot be in WHERE: write it in HAVING")
 	case !s.perGroup:
 		b.fail(n.at, "an aggregate cannot be in %s", s.clause)
 	}
 	call := b.aggregateCall(n, scope{clause: "an aggregate", tables: s.tables, aliases: s.aliases, inAggregate: true})
-	key := call.Signature()
-	for _, arg := range call.Args {
-		key += fmt.Sprint(" ", b.facts[arg].id)
-	}
+	key := b.callKey(&call)
 	index, known := b.aggregates[key]
 	if !known {
 		if index = len(b.plan.Aggregates); index == query.AggregatesMax {
@@ -54,6 +51,15 @@ func (b *binder) aggregate(n *node, s scope) *query.Expr {
 		b.plan.Aggregates = append(b.plan.Aggregates, call)
 	}
 	return b.leaf(n, query.Expr{Op: query.OpAggregate, Index: index})
+}
+
+// callKey is the same for calls that differ only in how they are spelt.
+func (b *binder) callKey(call *query.AggregateCall) string {
+	key := call.Signature()
+	for _, arg := range call.Args {
+		key += fmt.Sprint(" ", b.facts[arg].id)
+	}
+	return key
 }
 
 // aggregateCall binds an aggregate with its DISTINCT, ORDER BY and FILTER. Its arguments are no roots yet.
@@ -181,22 +187,6 @@ func (b *binder) addOrder(n *node, s scope, call *query.AggregateCall) {
 		counts = b.constant(n, query.BoolValue(true))
 	}
 	call.Args = append(call.Args, counts)
-}
-
-// naturalOrder tells all rows apart, and is the same however they are read: it is the time and the position of each
-// message that a row is made of. A lookup adds nothing to that, since it finds at most one.
-func (b *binder) naturalOrder(n *node) (keys []*query.Expr) {
-	for table, t := range b.syntax.tables {
-		if t.lookup {
-			continue
-		}
-		for _, name := range []string{query.MetaTime, query.MetaTopic, query.MetaPartition, query.MetaOffset} {
-			if name != query.MetaTopic || b.tables[table].Pattern != "" {
-				keys = append(keys, b.leaf(n, query.Expr{Op: query.OpMeta, Table: table, Name: name}))
-			}
-		}
-	}
-	return keys
 }
 
 func (b *binder) addDistinct(n *node, call *query.AggregateCall) {

@@ -11,8 +11,8 @@ import (
 	"ayder/query"
 )
 
-// binder turns syntax into a plan. After a mistake every expression is NULL.
-type binder struct {
+// statementBinder has what the blocks of a statement share.
+type statementBinder struct {
 	*reporter
 	nameOf     func(*node) string
 	params     []json.RawMessage
@@ -21,9 +21,29 @@ type binder struct {
 	inPipeline bool
 	stored     bool // see ParseStored
 
-	syntax *selectSyntax
-	plan   *query.Select
-	tables []query.Table
+	facts      map[*query.Expr]facts
+	ids        map[string]int
+	total      size // of the expressions that are in the plan
+	folded     int  // bytes that folding has read and made
+	listValues int
+	allOvers   int
+	zoneRules  []string
+
+	// Of a pipeline.
+	timed    bool // some block goes by event time
+	shiftMs  int64
+	start    string
+	expiryMs int64 // 0: the default
+}
+
+// binder turns the syntax of one block into its plan. After a mistake every expression is NULL.
+type binder struct {
+	*statementBinder
+	syntax     *selectSyntax // a copy, since a query of WITH is bound for each use
+	plan       *query.Select
+	tables     []query.Table
+	subqueries []*subquery // by table; nil for other tables
+	conditions conditions
 
 	outputs    []output
 	aliases    map[string][]int // by a name in lower case: the items that have it as their alias
@@ -32,11 +52,10 @@ type binder struct {
 	groups     map[int]int // by the id of an expression: its index in Groups
 	aggregates map[string]int
 
-	facts      map[*query.Expr]facts
-	ids        map[string]int
-	total      size // of the expressions that are in the plan
-	folded     int  // bytes that folding has read and made
-	listValues int
+	// See over.go.
+	overs   []*query.Over
+	qualify *query.Expr
+	base    *binder // of the last block: that of the first
 
 	subscripted []*query.Expr   // the fields that have a number in brackets
 	numbered    map[string]bool // by a table and a field: whether its digits were a number in brackets, or a name
@@ -51,6 +70,8 @@ type facts struct {
 	tables    uint // a bit for each table that it reads, outside of aggregates
 	aggregate bool // it has one
 	window    bool // it has window_start or window_end
+	over      bool // it has a call with OVER
+	expanded  int  // its nodes with the columns of subqueries and UNNEST written out, as a pipeline follows its time
 }
 
 // size is that of an expression with everything expanded.
@@ -65,16 +86,22 @@ func (s *size) add(other size) {
 // perGroup reports whether the expression has a value only after grouping.
 func (f facts) perGroup() bool { return f.aggregate || f.window }
 
-func newBinder(p *parser, params []json.RawMessage, nowMs int64) *binder {
-	return &binder{
+func newStatementBinder(p *parser, params []json.RawMessage, nowMs int64) *statementBinder {
+	return &statementBinder{
 		reporter: p.reporter, nameOf: p.nameOf, params: params, nowMs: nowMs,
-		usedParams: make(map[int]query.Value), aliases: make(map[string][]int), shown: make(map[string]uint),
-		groups: make(map[int]int), aggregates: make(map[string]int),
-		facts: make(map[*query.Expr]facts), ids: make(map[string]int), numbered: make(map[string]bool),
+		usedParams: make(map[int]query.Value), facts: make(map[*query.Expr]facts), ids: make(map[string]int),
 	}
 }
 
-func (b *binder) statement(s *statementSyntax) *Statement {
+func (b *statementBinder) newBlock(s *selectSyntax) *binder {
+	return &binder{
+		statementBinder: b, syntax: new(*s), plan: &query.Select{Limit: -1},
+		aliases: make(map[string][]int), shown: make(map[string]uint),
+		groups: make(map[int]int), aggregates: make(map[string]int), numbered: make(map[string]bool),
+	}
+}
+
+func (b *statementBinder) statement(s *statementSyntax) *Statement {
 	st := &Statement{
 		Kind: s.kind, Replace: s.replace, IfExists: s.ifExists,
 		Pipeline: s.pipeline.text, PipelineAt: s.pipeline.at, Into: s.into.text, IntoAt: s.into.at,
@@ -84,9 +111,9 @@ func (b *binder) statement(s *statementSyntax) *Statement {
 	}
 	if s.query != nil {
 		b.inPipeline = s.kind == CreatePipeline
-		b.syntax, b.plan = s.query, &query.Select{Limit: -1}
-		st.Select = b.plan
-		b.query(s, st)
+		root := b.bindBlock(s.query)
+		b.inTurn(root.showOutputs, func() { root.pipeline(s, st) }, func() { root.finishTables(nil) })
+		st.Select = root.plan
 	}
 	for i := 1; i <= len(b.params) && b.err == nil; i++ {
 		if _, used := b.usedParams[i]; !used {
@@ -96,29 +123,41 @@ func (b *binder) statement(s *statementSyntax) *Statement {
 	return st
 }
 
-// query binds a SELECT. Each step may rely on those before it.
-func (b *binder) query(s *statementSyntax, st *Statement) {
-	var conditions conditions
-	for _, step := range []func(){
+// bindBlock binds a SELECT, apart from its columns and its tables: those depend on what reads it.
+func (b *statementBinder) bindBlock(s *selectSyntax) *binder { return b.newBlock(s).bind() }
+
+func (b *binder) bind() *binder {
+	b.inTurn(
+		b.addUnnestOfSelect,
 		b.declareTables,
+		b.expandStars,
 		b.declareNames,
+		b.bindLists,
 		b.bindItems,
-		func() { conditions = b.bindConditions() },
-		func() { b.placeConditions(conditions) },
+		b.bindConditions,
+		b.placeConditions,
 		b.bindGroups,
 		b.bindHaving,
+		b.bindQualify,
 		b.bindOrder,
-		b.bindLimits,
-		b.finishGrouping,
-		func() { b.pipeline(s, st) },
-		func() { b.finishTables(conditions) },
-	} {
+	)
+	switch {
+	case b.err != nil:
+	case b.overs != nil:
+		b = b.splitOver()
+	case b.qualify != nil:
+		b.fail(b.syntax.qualify.at, "QUALIFY needs a function with OVER: write other conditions in WHERE or HAVING")
+	}
+	b.inTurn(b.bindLimits, b.finishGrouping, b.checkContinuous)
+	return b
+}
+
+// inTurn takes steps of which each may rely on those before it.
+func (b *statementBinder) inTurn(steps ...func()) {
+	for _, step := range steps {
 		if b.err == nil {
 			step()
 		}
-	}
-	for i := 0; b.mixesDigits && i < len(b.subscripted); i++ { // it is stored, and keeps the meaning that it had
-		b.subscripted[i].Subscripts = 0
 	}
 }
 
@@ -142,6 +181,8 @@ func (b *binder) note(e *query.Expr) *query.Expr {
 		size:      size{nodes: 1, bytes: len(e.Value.Text())},
 		aggregate: e.Op == query.OpAggregate,
 		window:    e.Op == query.OpWindowStart || e.Op == query.OpWindowEnd,
+		over:      e.Op == opOver,
+		expanded:  1,
 	}
 	key := []byte(e.Op)
 	if e.IsLeaf() {
@@ -152,6 +193,12 @@ func (b *binder) note(e *query.Expr) *query.Expr {
 	}
 	if e.Op == query.OpField || e.Op == query.OpMeta {
 		f.tables = 1 << e.Table
+		if u := e.Table - len(b.tables) + len(b.plan.Unnests); u >= 0 && u < len(b.plan.Unnests) {
+			f.expanded += b.facts[b.plan.Unnests[u].List].expanded
+		}
+	}
+	for _, origin := range e.Origins {
+		f.expanded = max(f.expanded, b.facts[origin].expanded)
 	}
 	if isRegexp(e.Op) && len(e.Args) > 1 {
 		f.regexpBytes = max(len(e.Args[1].Value.Text()), regexpBytesMin, query.SlowRanges(e)*slowRangeBytes)
@@ -162,6 +209,8 @@ func (b *binder) note(e *query.Expr) *query.Expr {
 		f.tables |= of.tables
 		f.aggregate = f.aggregate || of.aggregate
 		f.window = f.window || of.window
+		f.over = f.over || of.over
+		f.expanded += of.expanded
 		key = strconv.AppendInt(append(key, ','), int64(of.id), 10)
 	}
 	if f.id = b.ids[string(key)]; f.id == 0 {
@@ -169,6 +218,10 @@ func (b *binder) note(e *query.Expr) *query.Expr {
 		b.ids[string(key)] = f.id
 	}
 	b.checkSize(e.At, f.size)
+	if f.expanded > query.ItemsMax {
+		b.fail(e.At, "this expression has more than %d operators and operands, with the columns of subqueries "+
+			"written out", query.ItemsMax)
+	}
 	b.facts[e] = f
 	return e
 }
@@ -293,7 +346,7 @@ func (b *binder) expr(n *node, s scope) *query.Expr {
 	case columnNode:
 		return b.column(n, s)
 	case callNode:
-		return b.call(n, s)
+		return b.anyCall(n, s)
 	case starNode:
 		b.fail(n.at, "* can stand only by itself after SELECT, and in count(*)")
 		return b.null(n.at)
@@ -325,6 +378,21 @@ func (b *binder) expr(n *node, s scope) *query.Expr {
 		return b.tryCast(n, args)
 	}
 	return b.apply(n, n.op, args...)
+}
+
+func (b *binder) anyCall(n *node, s scope) *query.Expr {
+	switch {
+	case n.over != nil:
+		return b.overCall(n, s)
+	case needsOver(n.name):
+		b.fail(n.at, "%s needs OVER, as in %[1]s(...) OVER (PARTITION BY key ORDER BY _time)", n.name)
+		return b.null(n.at)
+	case n.name == "unnest":
+		return b.unnestOfSelect(n, s)
+	case n.name == "header", n.name == "headers":
+		return b.header(n, s)
+	}
+	return b.call(n, s)
 }
 
 // tryCast is a cast that gives NULL for a constant which CAST refuses as a mistake. Its type is still checked.

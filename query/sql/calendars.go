@@ -21,8 +21,8 @@ func (b *binder) noteZone(zone *query.Expr) {
 	if mistake, ok := errors.AsType[*query.ExprError](err); ok {
 		b.fail(mistake.At, "%s", mistake.Message)
 	}
-	if i, found := slices.BinarySearch(b.plan.ZoneRules, rules); !found {
-		b.plan.ZoneRules = slices.Insert(b.plan.ZoneRules, i, rules)
+	if i, found := slices.BinarySearch(b.zoneRules, rules); !found {
+		b.zoneRules = slices.Insert(b.zoneRules, i, rules)
 	}
 	b.isNew = true
 }

@@ -23,7 +23,8 @@ var (
 	scalarNames = sync.OnceValue(query.FunctionNames)
 	allNames    = sync.OnceValue(func() []string {
 		return slices.Concat(slices.Sorted(maps.Keys(aggregateNames)), scalarNames(),
-			slices.Sorted(maps.Keys(clockTypes)), windowNames, []string{"cast", "try_cast", "extract", "struct_pack"})
+			slices.Sorted(maps.Keys(clockTypes)), windowNames, []string{"cast", "try_cast", "extract", "struct_pack"},
+			[]string{"row_number", "rank", "dense_rank", "lag", "lead", "unnest", "header", "headers"})
 	})
 )
 

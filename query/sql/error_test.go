@@ -42,7 +42,10 @@ func mustFail(t *testing.T, text string, params ...string) *Error {
 
 func TestErrors(t *testing.T) {
 	for _, m := range mistakes(t) {
-		if e := mustFail(t, m.text); e.Offset != m.at || !strings.HasPrefix(e.Message, m.message) {
+		_, err := parse(m.text)
+		if e, ok := err.(*Error); !ok {
+			t.Errorf("%s: got %v, want an *Error", m.text, err)
+		} else if e.Offset != m.at || !strings.HasPrefix(e.Message, m.message) {
 			t.Errorf("%s\n got at %d: %s\nwant at %d: %s", m.text, e.Offset, e.Message, m.at, m.message)
 		}
 	}

@@ -20,6 +20,17 @@ var fuzzSeeds = []string{
 		WHERE a NOT IN ($1, NULL) OR b ILIKE $1 ESCAPE '!' IS NOT TRUE ORDER BY z NULLS FIRST FETCH FIRST ROW WITH TIES`,
 	`SELECT count(DISTINCT a) FILTER (WHERE b), approx_quantile(a, 0.5), arg_max(a, EXTRACT(hour FROM at)) /* c */
 		FROM t GROUP BY SESSION(_time, '5 minutes'), substring(s FROM 2 FOR 1); -- d`,
+	`CREATE PIPELINE p INTO q WITH (state_expiry = '1 day') AS
+		WITH u AS (SELECT * FROM o QUALIFY row_number() OVER (PARTITION BY id ORDER BY _time) = 1)
+		SELECT l.sku, window_start, sum(l.n) FROM u, unnest(u.lines) AS t(l) GROUP BY l.sku, TUMBLE(at, '1 day')`,
+	`(SELECT * EXCLUDE (a), header('h') h FROM t LIMIT 1) UNION ALL SELECT s.*, unnest(b) FROM (SELECT s, b FROM u) x
+		ORDER BY h`,
+	`SELECT DISTINCT k, lag(sum(v), 2, 0) OVER w, rank() OVER (ORDER BY count(*) DESC) r, first(k) OVER (ROWS UNBOUNDED
+		PRECEDING) FROM (SELECT a, b[i] FROM t) AS x(k, v) GROUP BY k WINDOW w AS (ORDER BY k) QUALIFY r < 3`,
+	`SELECT *, c.z FROM a LEFT JOIN unnest(a.x) WITH ORDINALITY e ON e.y JOIN TABLE l ON l._key = e.k
+		JOIN (SELECT k, window_end FROM b GROUP BY k, SESSION(_time, '1s')) b ON a.k = b.k
+		AND b._time BETWEEN a._time AND a._time + INTERVAL 1 DAY
+		FULL JOIN c ON c.k = b.k AND c._time BETWEEN a._time AND a._time + INTERVAL 1 HOUR`,
 	`DROP PIPELINE "p"`,
 	`SELECT [a, ARRAY[b, 1]][2:][-1], {'a': x, b: struct_pack(c := 1, d)}.b, j->'a'->>0::int, j::json->'$.a[#-1]'
 		FROM t WHERE a = ANY (b) AND a NOT IN string_split(s[:2], ',') OR a <> ALL ([$1]) OR array[1] IN json(j)`,
@@ -43,8 +54,14 @@ func checkParse(t *testing.T, text string, params ...string) {
 		t.Fatalf("%q is accepted, but does not compile: %v", text, err)
 	}
 	if s.Select != nil {
-		checkLeaves(t, text, s.Select)
-		if len(Tables(text)) != len(s.Select.Tables()) || !Same(text, text+"\n;") {
+		var names []string
+		for _, table := range s.Select.Tables() {
+			names = append(names, table.Topic+table.Pattern)
+		}
+		for _, block := range s.Select.Blocks() {
+			checkLeaves(t, text, block)
+		}
+		if !slices.Equal(Tables(text), names) || !Same(text, text+"\n;") {
 			t.Fatalf("%q: Tables or Same disagrees with Parse", text)
 		}
 	}
@@ -55,6 +72,8 @@ func checkLeaves(t *testing.T, text string, s *query.Select) {
 		e.Walk(func(e *query.Expr) {
 			fits := true
 			switch e.Op {
+			case opOver:
+				fits = false
 			case query.OpField, query.OpMeta:
 				fits = !perGroup && e.Table >= firstTable && e.Table < firstTable+tables
 			case query.OpGroup:
@@ -69,6 +88,7 @@ func checkLeaves(t *testing.T, text string, s *query.Select) {
 			}
 		})
 	}
+	tables := len(s.From) + len(s.Lookups) + len(s.Unnests)
 	ofRows, ofResults := []*query.Expr{s.Where, s.WindowTime}, []*query.Expr{s.Having}
 	for _, g := range s.Groups {
 		ofRows = append(ofRows, g.Expr)
@@ -83,11 +103,17 @@ func checkLeaves(t *testing.T, text string, s *query.Select) {
 		ofResults = append(ofResults, key.Expr)
 	}
 	for i, e := range slices.Concat(ofRows, ofResults) {
-		check(e, s.Grouped && i >= len(ofRows), 0, len(s.Tables()))
+		check(e, s.Grouped && i >= len(ofRows), 0, tables)
 	}
 	for i, l := range s.Lookups {
-		check(l.Key, false, 0, len(s.From)+i)
-		check(l.On, false, 0, len(s.From)+i+1)
+		if s.Unnests == nil { // their numbers come after, wherever they are
+			check(l.Key, false, 0, len(s.From)+i)
+			check(l.On, false, 0, len(s.From)+i+1)
+		}
+	}
+	for i, u := range s.Unnests {
+		check(u.List, false, 0, tables-len(s.Unnests)+i)
+		check(u.On, false, 0, tables-len(s.Unnests)+i+1)
 	}
 	if j := s.Join; j != nil {
 		check(j.On, false, 0, 2)

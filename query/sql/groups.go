@@ -21,7 +21,7 @@ func (b *binder) bindGroups() {
 	}
 	if all := b.syntax.groupAll; all.given() {
 		for _, o := range b.outputs {
-			if f := b.facts[o.expr]; f.tables != 0 && !f.perGroup() {
+			if f := b.facts[o.expr]; f.tables != 0 && !f.perGroup() && !f.over {
 				b.addGroup(all.at, o.expr, o.name)
 			}
 		}
@@ -52,6 +52,8 @@ func (b *binder) addGroup(at int, e *query.Expr, name string) {
 	switch {
 	case f.aggregate:
 		b.fail(at, "GROUP BY cannot name an aggregate, such as %s", brief(e.Text))
+	case f.over:
+		b.fail(at, "GROUP BY cannot name a function with OVER, such as %s: write that in a subquery", brief(e.Text))
 	case f.window && f.tables != 0:
 		b.fail(at, "GROUP BY cannot name an expression of both the window and a field")
 	case f.window, known:
@@ -89,8 +91,8 @@ func (b *binder) finishGrouping() {
 	if !plan.Grouped {
 		return
 	}
-	for i := range plan.Columns {
-		plan.Columns[i].Expr = b.ofGroups(plan.Columns[i].Expr)
+	for _, o := range b.outputs { // also those that nothing reads must be valid
+		b.ofGroups(o.expr)
 	}
 	if plan.Having != nil {
 		plan.Having = b.ofGroups(plan.Having)
@@ -125,6 +127,14 @@ func (b *binder) distinct() {
 			b.addGroup(b.syntax.items[i].expr.at, o.expr, o.name)
 		}
 	}
+}
+
+// afterGrouping is an expression as the block's columns have it.
+func (b *binder) afterGrouping(e *query.Expr) *query.Expr {
+	if b.plan.Grouped {
+		return b.ofGroups(e)
+	}
+	return e
 }
 
 // ofGroups is e with a reference in place of each expression that the rows are grouped by.

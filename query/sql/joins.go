@@ -7,7 +7,7 @@ import (
 	"ayder/query"
 )
 
-func (b *binder) hasIntervalJoin() bool { return len(b.tables) > 1 && !b.syntax.tables[1].lookup }
+func (b *binder) hasIntervalJoin() bool { return len(b.tables) > 1 && b.syntax.tables[1].isStream() }
 
 // conditions are those of a statement, each cut at its ANDs.
 type conditions struct {
@@ -15,17 +15,19 @@ type conditions struct {
 	on    [][]*query.Expr // by table
 }
 
-func (b *binder) bindConditions() conditions {
-	c := conditions{on: make([][]*query.Expr, len(b.tables))}
-	for i, t := range b.syntax.tables[1:] {
-		c.on[i+1] = conjuncts(nil, b.condition(t.on, scope{clause: "ON", tables: i + 2}))
+func (b *binder) bindConditions() {
+	c := &b.conditions
+	c.on = make([][]*query.Expr, len(b.tables))
+	for i, t := range b.syntax.tables {
+		if t.on != nil {
+			c.on[i] = conjuncts(nil, b.condition(t.on, scope{clause: "ON", tables: b.tablesBefore(i) | 1<<i}))
+		}
 	}
 	if n := b.syntax.where; n != nil {
 		s := b.scope("WHERE")
 		s.aliases = len(b.outputs)
 		c.where = conjuncts(nil, b.condition(n, s))
 	}
-	return c
 }
 
 func (b *binder) condition(n *node, s scope) *query.Expr {
@@ -61,8 +63,8 @@ func allOf(conditions []*query.Expr) *query.Expr {
 }
 
 // placeConditions gives each condition to the earliest step of the plan that keeps its meaning.
-func (b *binder) placeConditions(c conditions) {
-	where := c.where
+func (b *binder) placeConditions() {
+	c, where := b.conditions, b.conditions.where
 	if b.hasIntervalJoin() {
 		where = b.intervalJoin(c.on[1], where)
 	}
@@ -70,6 +72,8 @@ func (b *binder) placeConditions(c conditions) {
 	for i, t := range b.syntax.tables {
 		if t.lookup {
 			b.lookup(i, c.on[i])
+		} else if t.list != nil {
+			b.plan.Unnests[i-len(b.tables)+len(b.plan.Unnests)].On = allOf(c.on[i])
 		}
 	}
 }
@@ -78,7 +82,7 @@ func (b *binder) lookup(table int, on []*query.Expr) {
 	t := b.syntax.tables[table]
 	for i, e := range on {
 		for side := 0; side < 2 && e.Op == "="; side++ {
-			if key := e.Args[1-side]; isMeta(e.Args[side], table, query.MetaKey) && b.facts[key].tables < 1<<table {
+			if key := e.Args[1-side]; isMeta(e.Args[side], table, query.MetaKey) && !b.reads(key, table) {
 				others := slices.Concat(on[:i], on[i+1:])
 				b.plan.Lookups = append(b.plan.Lookups, query.Lookup{Key: key, On: allOf(others), Left: t.left})
 				return
@@ -90,6 +94,8 @@ func (b *binder) lookup(table int, on []*query.Expr) {
 	}
 	b.fail(t.on.at, "JOIN TABLE finds a row by its message's key: write ON %s = ...", b.qualified(table, query.MetaKey))
 }
+
+func (b *binder) reads(e *query.Expr, table int) bool { return b.facts[e].tables&(1<<table) != 0 }
 
 // The tables of an interval join, as in facts.
 const (
@@ -182,6 +188,11 @@ func (b *binder) joinInterval(j *query.IntervalJoin, on []*query.Expr) {
 			best = s
 		}
 	}
+	for i, left := range j.Sides[0].Keys { // the rows of windows that are the same
+		if right := j.Sides[1].Keys[i]; best == nil && isBoundOfWindows(left) && isBoundOfWindows(right) {
+			best = &span{times: [2]*query.Expr{left, right}}
+		}
+	}
 	at := b.syntax.tables[1].on.at
 	switch {
 	case best == nil && slices.ContainsFunc(on, hasMonths):
@@ -203,6 +214,10 @@ func (b *binder) joinInterval(j *query.IntervalJoin, on []*query.Expr) {
 			}
 		}
 	}
+}
+
+func isBoundOfWindows(e *query.Expr) bool {
+	return originates(e, query.OpWindowStart, "") || originates(e, query.OpWindowEnd, "")
 }
 
 func (s *span) sizeMs() int64 { return max(s.maxMs, -s.maxMs, s.leastMs, -s.leastMs) }

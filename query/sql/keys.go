@@ -70,7 +70,7 @@ func (b *binder) lookupByFields(table int, on []*query.Expr) bool {
 func (b *binder) comparedKeyField(table int, e *query.Expr) (field, value *query.Expr) {
 	for side := 0; side < 2 && e.Op == "="; side++ {
 		field, value = e.Args[side], e.Args[1-side]
-		if field.Table == table && len(field.KeyPath()) == 1 && b.facts[value].tables < 1<<table {
+		if field.Table == table && len(field.KeyPath()) == 1 && !b.reads(value, table) {
 			return field, value
 		}
 	}

@@ -12,11 +12,21 @@ import (
 type scope struct {
 	clause      string // for errors
 	constant    bool   // no column
-	tables      int    // how many of them it sees
+	tables      uint   // a bit for each that it sees
 	aliases     int    // how many items of SELECT it sees
 	rule        aliasRule
 	perGroup    bool // aggregates, window_start and window_end are allowed
 	inAggregate bool
+	allowsOver  bool
+	inOver      bool
+}
+
+// place is the clause, or the OVER in it.
+func (s scope) place() string {
+	if s.inOver {
+		return "another OVER"
+	}
+	return s.clause
 }
 
 // aliasRule decides what a name means that is an alias. DuckDB mostly takes the column if the table has one. Without a
@@ -31,11 +41,13 @@ const (
 
 var metaNames = []string{query.MetaTopic, query.MetaPartition, query.MetaOffset, query.MetaKey, query.MetaTime}
 
-func (b *binder) scope(clause string) scope { return scope{clause: clause, tables: len(b.tables)} }
+func (b *binder) scope(clause string) scope {
+	return scope{clause: clause, tables: 1<<len(b.tables) - 1}
+}
 
 // resultScope is that of a clause after grouping. It sees the items of SELECT that are bound so far.
 func (b *binder) resultScope(clause string, rule aliasRule) scope {
-	return scope{clause: clause, tables: len(b.tables), aliases: len(b.outputs), rule: rule, perGroup: true}
+	return scope{clause: clause, tables: 1<<len(b.tables) - 1, aliases: len(b.outputs), rule: rule, perGroup: true}
 }
 
 // declareNames finds the aliases, and the names that can only be fields.
@@ -60,6 +72,7 @@ func (b *binder) declareNames() {
 	}
 	for _, t := range b.syntax.tables {
 		t.on.walk(show)
+		t.list.walk(show)
 	}
 	b.syntax.where.walk(unlessAlias)
 	for _, g := range b.syntax.groups {
@@ -75,14 +88,46 @@ func isWindowBound(name string) bool {
 }
 
 func (b *binder) isShown(name string) bool {
-	return b.shown[name] != 0 || slices.Contains(metaNames, name)
+	return b.shown[name] != 0 || slices.Contains(metaNames, name) || b.declaring(name) != nil
+}
+
+// declaring lists the tables that are known to have a column: subqueries that name it, and those of UNNEST.
+func (b *binder) declaring(name string) (tables []int) {
+	for table, sub := range b.subqueries {
+		switch t := &b.syntax.tables[table]; {
+		case t.list != nil && t.elementColumn(name) >= 0,
+			t.nests && sub.branches[0].declaring(name) != nil,
+			sub != nil && sub.find(name) >= 0:
+			tables = append(tables, table)
+		}
+	}
+	return tables
+}
+
+// openTables lists those of From that may have any field.
+func (b *binder) openTables() (tables []int) {
+	for table, sub := range b.subqueries {
+		switch t := &b.syntax.tables[table]; {
+		case t.isStream() && sub == nil,
+			t.nests && sub.branches[0].openTables() != nil,
+			sub != nil && slices.Contains(sub.names, ""):
+			tables = append(tables, table)
+		}
+	}
+	return tables
 }
 
 // tableNamed finds a table by its alias, or by its topic if it has none. It returns -1 if there is none.
 func (b *binder) tableNamed(name string) int {
-	return slices.IndexFunc(b.syntax.tables, func(t tableSyntax) bool {
-		return (t.alias.text == "" && t.topic.text == name) || strings.EqualFold(t.alias.text, name)
-	})
+	for table, t := range b.syntax.tables {
+		switch {
+		case t.nests && b.subqueries[table].branches[0].tableNamed(name) >= 0,
+			t.alias.text == "" && b.tables[table].Name == name,
+			strings.EqualFold(t.alias.text, name):
+			return table
+		}
+	}
+	return -1
 }
 
 // cutTable takes the name of a table off a column's steps. The table is -1 if they begin with none.
@@ -98,14 +143,21 @@ func (b *binder) cutTable(steps []step) (table int, rest []step) {
 }
 
 func (b *binder) tableNames() (names []string) {
-	for _, t := range b.tables {
-		names = append(names, t.Name)
+	for table, t := range b.tables {
+		if b.syntax.tables[table].nests {
+			names = append(names, b.subqueries[table].branches[0].tableNames()...)
+		} else {
+			names = append(names, t.Name)
+		}
 	}
 	return names
 }
 
 // qualified spells a field with its table, for a hint.
 func (b *binder) qualified(table int, field string) string {
+	if b.syntax.tables[table].nests {
+		return b.subqueries[table].branches[0].qualified(0, field)
+	}
 	return spell(b.tables[table].Name) + "." + spell(field)
 }
 
@@ -130,12 +182,52 @@ func (b *binder) column(n *node, s scope) *query.Expr {
 			return e
 		}
 	}
+	if i := slices.IndexFunc(n.steps, step.isComputed); i >= 0 {
+		return b.members(n, b.column(n.withSteps(n.steps[:i], nil), s), n.steps[i:], s)
+	}
+	return b.field(n, s)
+}
+
+// isComputed reports whether a step cannot be part of a path.
+func (s step) isComputed() (computed bool) {
+	s.subscript.walk(func(n *node) { computed = computed || n.op == columnNode })
+	return computed || (s.subscript != nil && s.subscript.value.Kind() == query.Int && s.subscript.value.Int() < 0)
+}
+
+// members takes a member or an element of e for each step.
+func (b *binder) members(n *node, e *query.Expr, steps []step, s scope) *query.Expr {
+	b.isNew = true
+	for _, step := range steps {
+		if step.subscript == nil {
+			e = b.apply(n, "member", e, b.constant(n, textValue(step.name)))
+		} else {
+			e = b.apply(n, "member", e, b.expr(step.subscript, s))
+		}
+	}
+	return e
+}
+
+// field binds a column that is no alias.
+func (b *binder) field(n *node, s scope) *query.Expr {
 	table, steps := b.cutTable(n.steps)
 	if table < 0 {
 		table = b.impliedTable(n)
 	}
-	if table >= s.tables {
-		b.fail(n.at, "%s is joined only after this condition", spell(b.tables[table].Name))
+	if s.tables&(1<<table) == 0 {
+		b.fail(n.at, "%s is joined only after this %s", spell(b.tables[table].Name), s.clause)
+	}
+	if b.err != nil {
+		return b.null(n.at)
+	}
+	return b.columnOf(n, table, steps)
+}
+
+func (b *binder) columnOf(n *node, table int, steps []step) *query.Expr {
+	switch {
+	case b.subqueries[table] != nil:
+		return b.subqueryColumn(n, table, steps)
+	case b.syntax.tables[table].list != nil:
+		return b.element(n, table, steps)
 	}
 	if first := steps[0].name; slices.Contains(metaNames, first) && (first != query.MetaKey || len(steps) == 1) {
 		if len(steps) > 1 {
@@ -143,6 +235,11 @@ func (b *binder) column(n *node, s scope) *query.Expr {
 		}
 		return b.leaf(n, query.Expr{Op: query.OpMeta, Table: table, Name: first})
 	}
+	return b.fieldAt(n, table, steps)
+}
+
+// fieldAt is the leaf for a path in a table's messages.
+func (b *binder) fieldAt(n *node, table int, steps []step) *query.Expr {
 	path, subscripts := b.path(n, table, steps)
 	e := b.leaf(n, query.Expr{Op: query.OpField, Table: table, Name: path, Subscripts: subscripts})
 	if subscripts != 0 {
@@ -175,17 +272,20 @@ func (b *binder) alias(n *node, s scope) *query.Expr {
 	switch {
 	case e == nil:
 		return nil
-	case s.rule == groupFirst:
+	case s.rule == groupFirst && !b.facts[e].over:
 		if slices.ContainsFunc(b.plan.Groups, func(g query.Column) bool { return isColumn(g.Expr, name) }) {
 			return nil
 		}
 		return e
-	case b.isShown(name), s.inAggregate && b.facts[e].perGroup():
+	case b.isShown(name), s.inAggregate && (b.facts[e].perGroup() || b.facts[e].over):
 		return nil
+	case b.facts[e].over && !s.allowsOver:
+		b.fail(n.at, "%s has OVER, so it cannot be in %s: filter by it in QUALIFY, or write it in a subquery",
+			spell(name), s.place())
 	case b.facts[e].perGroup() && !s.perGroup:
 		b.fail(n.at, "%s is known only after grouping, so not in %s: use HAVING, or write %s for a field of that name",
 			spell(name), s.clause, b.qualified(0, name))
-	case s.rule == refuseAlias && !b.facts[e].perGroup():
+	case s.rule == refuseAlias && !b.facts[e].perGroup() && !b.facts[e].over && b.openTables() != nil:
 		b.fail(n.at, "%s is an alias, but may also be a field: in %s, repeat its expression, or write %s for the field",
 			spell(name), s.clause, b.qualified(0, name))
 	}
@@ -193,6 +293,9 @@ func (b *binder) alias(n *node, s scope) *query.Expr {
 }
 
 func isColumn(e *query.Expr, name string) bool {
+	if e.Origins != nil { // its name in the plan is a hash
+		return e.Text == name || strings.HasSuffix(e.Text, "."+name)
+	}
 	return (e.Op == query.OpField || e.Op == query.OpMeta) && e.Name == pathEscapes.Replace(name)
 }
 
@@ -208,7 +311,14 @@ func (b *binder) aliased(name string, items int) *query.Expr {
 // impliedTable is the table of a column that names none.
 func (b *binder) impliedTable(n *node) int {
 	first := n.steps[0].name
-	switch {
+	switch declaring, open := b.declaring(first), b.openTables(); {
+	case len(declaring) == 1:
+		return declaring[0]
+	case len(declaring) > 1:
+		b.fail(n.at, "%s is ambiguous: write %s or %s",
+			spell(first), b.qualified(declaring[0], first), b.qualified(declaring[1], first))
+	case b.hasIntervalJoin() && len(open) == 1 && !slices.Contains(metaNames, first):
+		return open[0]
 	case b.hasIntervalJoin() && len(n.steps) > 1 && n.steps[1].subscript == nil:
 		b.fail(n.at, "there is no table %s%s", spell(first), suggest(first, b.tableNames(),
 			"in a join, each column begins with its table, which is one of "+strings.Join(b.tableNames(), ", ")))
@@ -218,7 +328,7 @@ func (b *binder) impliedTable(n *node) int {
 	case !slices.Contains(metaNames, first):
 		// DuckDB would take the field of a lookup, or find it ambiguous.
 		for table := 1; table < len(b.tables); table++ {
-			if b.shown[first]&(1<<table) != 0 {
+			if b.shown[first]&(1<<table) != 0 && b.syntax.tables[table].lookup {
 				b.fail(n.at, "%s is ambiguous: write %s or %s",
 					spell(first), b.qualified(0, first), b.qualified(table, first))
 			}
@@ -275,7 +385,7 @@ func (b *binder) subscript(n *node) (name string, isNumber bool) {
 	case v.Kind() == query.Int && v.Int() == 0:
 		b.fail(n.at, "elements count from 1: write [1] for the first, or ['0'] for a key")
 	case v.Kind() == query.Int:
-		b.fail(n.at, "counting elements from the end is not supported: write a key in quotes")
+		b.fail(n.at, "to count elements from the end, write the number itself, as in [-1]")
 	default:
 		b.fail(n.at, "a subscript must be the number of an element, or the name of a member")
 	}

@@ -89,13 +89,11 @@ func (b *binder) pipeline(s *statementSyntax, st *Statement) {
 	if !b.inPipeline {
 		return
 	}
-	b.checkContinuous()
 	plan := b.plan
-	plan.PerWindow = plan.Window != nil
-	plan.TimeOptions.ShiftMs = shiftMs(plan.WindowTime)
+	plan.TimeOptions.ShiftMs = b.shiftMs
 	eventTime := func(o option, leastMs int64) int64 {
-		if plan.Window == nil && plan.Join == nil {
-			b.fail(o.at, "%s applies only to a pipeline with a window, or with a join within a time interval", o.text)
+		if !b.timed {
+			b.fail(o.at, "%s applies only to a pipeline with a window, a join within a time interval, or OVER", o.text)
 		}
 		return b.durationMs(o.value, o.text, leastMs)
 	}
@@ -105,10 +103,11 @@ func (b *binder) pipeline(s *statementSyntax, st *Statement) {
 		"max_ahead":         func(o option) { plan.TimeOptions.MaxAheadMs = new(eventTime(o, 0)) },
 		"dead_letter_topic": func(o option) { st.DeadLetterTopic = b.textOption(o) },
 		"into_partition":    func(o option) { st.IntoPartition = uint32(b.integer(o.value, o.text, math.MaxUint32)) },
-		"start": func(o option) {
-			start := b.choice(o, "earliest", "latest")
-			for i := range len(b.tables) - len(plan.Lookups) {
-				b.tables[i].Start = start
+		"start":             func(o option) { b.start = b.choice(o, "earliest", "latest") },
+		"state_expiry": func(o option) {
+			b.expiryMs = b.durationMs(o.value, o.text, 1)
+			if b.allOvers == 0 {
+				b.fail(o.at, "state_expiry applies only to a pipeline with OVER")
 			}
 		},
 		"open_windows": func(o option) {
@@ -131,9 +130,15 @@ func shiftMs(e *query.Expr) int64 {
 	return 0
 }
 
-// checkContinuous refuses a query whose rows would have to be changed after they are written.
+// checkContinuous refuses a block of a pipeline whose rows would have to be changed after they are written.
 func (b *binder) checkContinuous() {
+	if !b.inPipeline || b.err != nil {
+		return
+	}
 	s, plan := b.syntax, b.plan
+	plan.PerWindow = plan.Window != nil
+	b.timed = b.timed || plan.Window != nil || plan.Join != nil || b.base != nil
+	b.shiftMs = max(b.shiftMs, shiftMs(plan.WindowTime))
 	what, at := "", 0
 	switch {
 	case s.distinct.given():
@@ -148,6 +153,11 @@ func (b *binder) checkContinuous() {
 	switch {
 	case plan.Window == nil && plan.Grouped && !s.distinct.given():
 		b.fail(b.groupingAt(), "updating results are not supported: to aggregate in a pipeline, "+addWindow)
+	case plan.Window == nil && s.distinct.given():
+		b.fail(at, "in a pipeline, DISTINCT applies to each window, since its input has no end: "+addWindow+
+			". To drop duplicates as they come, write QUALIFY row_number() OVER (PARTITION BY key ORDER BY _time) = 1")
+	case b.base != nil && what != "":
+		b.fail(at, "in a pipeline, %s cannot be combined with OVER: write it in a subquery that has a window", what)
 	case plan.Window == nil && what != "":
 		b.fail(at, "in a pipeline, %s applies to each window, since its input has no end: "+addWindow, what)
 	case plan.Window == nil:
@@ -156,7 +166,7 @@ func (b *binder) checkContinuous() {
 	case plan.Join != nil && !b.isTimeOfSide(0) && !b.isTimeOfSide(1):
 		b.fail(s.groups[slices.IndexFunc(s.groups, isWindow)].args[0].at,
 			"in a pipeline, the window of a join must use one of the two times in the join's interval")
-	case plan.Join == nil && b.facts[plan.WindowTime].tables > leftTable:
+	case plan.Join == nil && b.facts[plan.WindowTime].tables&((1<<len(plan.Lookups)-1)<<1) != 0:
 		b.fail(plan.WindowTime.At, "in a pipeline, the time of a window cannot come from JOIN TABLE")
 	}
 }

@@ -11,9 +11,13 @@ import (
 // parser reads tokens by recursive descent. After a mistake it sees only the end, so all its loops stop.
 type parser struct {
 	*reporter
-	tokens []token
-	next   int
-	depth  int
+	tokens  []token
+	next    int
+	depth   int // of the expression at hand
+	queries int // that it is in
+
+	named []namedQuery // that are in sight, the innermost last
+	items []item       // of all blocks
 
 	tried      []string // the keywords that could have come next, for a suggestion
 	afterAlias int      // the value of next after the last alias without AS
@@ -239,13 +243,14 @@ func (p *parser) options() (all []option) {
 	return all
 }
 
-func (p *parser) query() *selectSyntax {
+// selection reads a SELECT up to its ORDER BY.
+func (p *parser) selection() *selectSyntax {
 	s := new(selectSyntax)
 	p.refuseStatement(p.peek(), p.peek().key)
-	p.refuse("a query in parentheses is not supported: leave them out", "(", "SELECT")
 	p.expect("SELECT")
 	if s.distinct = p.keyword("DISTINCT"); s.distinct.given() {
-		p.refuse("DISTINCT ON is not supported: write GROUP BY, with arg_min or arg_max", "ON")
+		p.refuse("DISTINCT ON is not supported: write QUALIFY row_number() OVER (PARTITION BY key ORDER BY _time) = 1",
+			"ON")
 	} else {
 		p.accept("ALL")
 	}
@@ -257,7 +262,8 @@ func (p *parser) query() *selectSyntax {
 			s.items = append(s.items, p.item())
 		}
 	})
-	if t := p.peek(); t.kind == endToken || t.key == ";" {
+	p.items = append(p.items, s.items...)
+	if t := p.peek(); t.kind == endToken || t.key == ";" || t.key == ")" || t.key == "UNION" {
 		p.fail(t.at, "SELECT without FROM is not supported: name the topic to read")
 	}
 	p.expect("FROM")
@@ -269,12 +275,9 @@ func (p *parser) query() *selectSyntax {
 	if p.accept("HAVING") {
 		s.having = p.expr()
 	}
-	if s.orderBy = p.keyword("ORDER", "BY"); s.orderBy.given() {
-		p.list(func() { s.order = append(s.order, p.orderTerm()) })
-	}
-	p.limits(s)
-	if t := p.peek(); slices.Contains([]string{"WHERE", "GROUP", "HAVING", "ORDER", "LIMIT", "JOIN"}, t.key) {
-		p.fail(t.at, "%s is out of place: the order is FROM, JOIN, WHERE, GROUP BY, HAVING, ORDER BY, LIMIT", t.key)
+	p.namedOvers(s)
+	if p.accept("QUALIFY") {
+		s.qualify = p.expr()
 	}
 	return s
 }
@@ -287,12 +290,40 @@ func (p *parser) seesFromClause() bool {
 func (p *parser) item() item {
 	e := p.exprOrStar()
 	if e.op != starNode {
-		return item{e, p.alias()}
+		return item{expr: e, alias: p.alias()}
 	}
-	if t := p.peek(); slices.Contains([]string{"EXCLUDE", "EXCEPT", "REPLACE", "RENAME"}, t.key) {
-		p.fail(t.at, "* %s is not supported: list the columns", t.key)
+	it := item{expr: e}
+	if p.sees("EXCLUDE") {
+		it.excluded = p.excluded()
 	}
-	return item{expr: e}
+	if p.sees("EXCEPT", "(") {
+		p.fail(p.peek().at, "* EXCEPT is not supported: write * EXCLUDE (...)")
+	}
+	if t := p.peek(); t.key == "REPLACE" || t.key == "RENAME" {
+		p.fail(t.at, "* %s is not supported: write * EXCLUDE (name), and then the new column", t.key)
+	}
+	return it
+}
+
+// excluded reads EXCLUDE, and one column or several in parentheses.
+func (p *parser) excluded() (columns []*node) {
+	p.advance()
+	p.isNew = true
+	column := func() {
+		if t := p.peek(); !t.isName() || reserved[t.key] {
+			p.unexpected("a column")
+		}
+		if columns = append(columns, p.column()); len(columns) > query.ColumnsMax {
+			p.fail(p.previous().at, "EXCLUDE has more than %d columns", query.ColumnsMax)
+		}
+	}
+	if p.accept("(") {
+		p.list(column)
+		p.expect(")")
+	} else {
+		column()
+	}
+	return columns
 }
 
 // nameOf is the name of a column without an alias: the last name of its field, or else its text, with one space in
@@ -331,58 +362,6 @@ func (p *parser) alias() name {
 	}
 	p.advance()
 	return p.checkName(name{t.text, t.at})
-}
-
-func (p *parser) from(s *selectSyntax) {
-	s.tables = append(s.tables, p.table(tableSyntax{}))
-	for {
-		p.refuse("a join with a comma is not supported: "+joinForms, ",")
-		t := tableSyntax{joinAt: p.peek().at}
-		switch {
-		case p.accept("LEFT"):
-			t.left = true
-		case p.accept("RIGHT"):
-			t.right = true
-		case p.accept("FULL"):
-			t.left, t.right = true, true
-		case p.accept("INNER"), p.sees("JOIN"):
-		default:
-			p.tried = append(p.tried, "JOIN")
-			return
-		}
-		if t.left || t.right {
-			p.accept("OUTER")
-		}
-		p.expect("JOIN")
-		t.lookup = !p.sees("TABLE", "(") && p.accept("TABLE")
-		t = p.table(t)
-		p.refuse("WITHIN is not supported: write ON ... AND b._time BETWEEN a._time - INTERVAL '1 minute' AND "+
-			"a._time + INTERVAL '1 minute'", "WITHIN")
-		p.expect("ON")
-		t.on = p.expr()
-		s.tables = append(s.tables, t)
-	}
-}
-
-func (p *parser) table(t tableSyntax) tableSyntax {
-	first := p.peek()
-	p.refuse(noSubqueries, "(")
-	p.refuse(refusals["LATERAL"], "LATERAL")
-	if first.kind == wordToken && p.peekAt(1).key == "(" {
-		if slices.Contains([]string{"TABLE", "TUMBLE", "HOP", "SESSION", "CUMULATE"}, first.key) {
-			p.fail(first.at, noWindowTables)
-		}
-		p.fail(first.at, "table functions such as %s are not supported: a table is a topic", brief(first.text))
-	}
-	t.topic = p.dottedName("a topic")
-	t.options = p.options()
-	if !p.sees("WITHIN") {
-		t.alias = p.alias()
-	}
-	if t.options == nil {
-		t.options = p.options()
-	}
-	return t
 }
 
 func (p *parser) groupBy(s *selectSyntax) {

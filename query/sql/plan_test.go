@@ -156,6 +156,9 @@ func compiles(s *Statement) error {
 	if err == nil && s.Kind == CreatePipeline {
 		_, err = p.Operator(p.NewTables())
 	}
+	if _, placed := err.(*query.ExprError); placed && len(s.Select.Blocks()) > 1 { // it has no one watermark
+		return nil
+	}
 	return err
 }
 

@@ -4,30 +4,28 @@ import (
 	"cmp"
 	"slices"
 	"strconv"
-	"strings"
 
 	"ayder/query"
 )
 
 // output is an item of SELECT before grouping. A star has no expression.
 type output struct {
-	name string
-	expr *query.Expr
+	name         string
+	distinctName string
+	expr         *query.Expr
 }
 
 func (b *binder) bindItems() {
 	names := make(nameSet)
 	for _, item := range b.syntax.items {
-		if item.expr.op == starNode {
-			b.outputs = append(b.outputs, output{})
-			b.star(item.expr)
-		} else {
+		var o output
+		if item.star == nil {
 			s := b.resultScope("SELECT", refuseAlias)
-			o := output{cmp.Or(item.alias.text, b.nameOf(item.expr)), b.root(b.expr(item.expr, s))}
-			b.outputs = append(b.outputs, o)
-			b.plan.Columns = append(b.plan.Columns, query.Column{Name: names.add(o.name), Expr: o.expr})
+			s.allowsOver = true
+			o.name, o.expr = cmp.Or(item.alias.text, b.nameOf(item.expr)), b.root(b.expr(item.expr, s))
+			o.distinctName = names.add(o.name)
 		}
-		if len(b.plan.Columns) > query.ColumnsMax {
+		if b.outputs = append(b.outputs, o); len(b.outputs) > query.ColumnsMax {
 			b.fail(item.expr.at, "the statement has more than %d columns", query.ColumnsMax)
 		}
 		if b.err != nil {
@@ -36,21 +34,15 @@ func (b *binder) bindItems() {
 	}
 }
 
-// star adds a column for each table that * or t.* stands for.
-func (b *binder) star(n *node) {
-	only := -1
-	if n.steps != nil {
-		var rest []step
-		if only, rest = b.cutTable(append(slices.Clone(n.steps), step{})); only < 0 || len(rest) > 1 {
-			name := strings.TrimSuffix(b.textOf(n), ".*")
-			b.fail(n.at, "%s is not a table%s", brief(name),
-				suggest(name, b.tableNames(), "to show a nested object, leave out the .*"))
-		}
-	}
-	for table := range b.tables {
-		if only < 0 || only == table {
-			e := b.leaf(n, query.Expr{Op: query.OpMeta, Table: table, Name: query.MetaMessage})
-			b.plan.Columns = append(b.plan.Columns, query.Column{Expr: e})
+// showOutputs gives the outermost block its columns.
+func (b *binder) showOutputs() {
+	for i, o := range b.outputs {
+		if o.isStar() {
+			c := b.starColumn(i)
+			c.Expr = b.root(c.Expr)
+			b.plan.Columns = append(b.plan.Columns, c)
+		} else {
+			b.plan.Columns = append(b.plan.Columns, query.Column{Name: o.distinctName, Expr: b.afterGrouping(o.expr)})
 		}
 	}
 }
@@ -153,7 +145,9 @@ func (b *binder) orderTerm(n *node) *query.Expr {
 			return e
 		}
 	}
-	return b.expr(n, b.resultScope("ORDER BY", columnFirst))
+	s := b.resultScope("ORDER BY", columnFirst)
+	s.allowsOver = true
+	return b.expr(n, s)
 }
 
 func (b *binder) bindLimits() {
@@ -164,6 +158,8 @@ func (b *binder) bindLimits() {
 	switch {
 	case s.ties.given() && plan.Order == nil:
 		b.fail(s.ties.at, "WITH TIES needs ORDER BY")
+	case plan.PerWindow && b.base != nil:
+		b.fail(s.perWindow.at, "PER WINDOW cannot be combined with OVER: write one of them in a subquery")
 	case plan.PerWindow && (plan.Window == nil || plan.Window.GapMs != nil):
 		b.fail(s.perWindow.at, "PER WINDOW needs TUMBLE or HOP in GROUP BY")
 	}

@@ -61,7 +61,7 @@ func bind(text string, params []json.RawMessage, nowMs int64, stored bool) (*Sta
 	if p.err != nil {
 		return nil, p.err
 	}
-	b := newBinder(p, params, nowMs)
+	b := newStatementBinder(p, params, nowMs)
 	b.stored = stored
 	statement := b.statement(syntax)
 	if p.err != nil {
@@ -80,19 +80,44 @@ func read(text string) (*parser, *statementSyntax) {
 
 // Tables lists the topics and patterns that a statement reads, in the order of query.Select.Tables. It goes by the
 // syntax alone, so it is fast. It returns nil if that has a mistake.
-func Tables(text string) (names []string) {
+func Tables(text string) []string {
 	if p, s := read(text); p.err == nil && s.query != nil {
-		for _, t := range s.query.tables {
+		return s.query.appendLookups(s.query.appendStreams(nil))
+	}
+	return nil
+}
+
+func (s *selectSyntax) appendStreams(names []string) []string {
+	for _, t := range s.tables {
+		if t.isStream() && t.branches == nil {
+			names = append(names, t.topic.text)
+		}
+		for _, branch := range t.branches {
+			names = branch.appendStreams(names)
+		}
+	}
+	return names
+}
+
+func (s *selectSyntax) appendLookups(names []string) []string {
+	for _, t := range s.tables {
+		for _, branch := range t.branches {
+			names = branch.appendLookups(names)
+		}
+		if t.lookup {
 			names = append(names, t.topic.text)
 		}
 	}
 	return names
 }
 
-// FirstWord returns the keyword that a statement begins with, in upper case, whatever mistakes follow it.
+// FirstWord returns the keyword that a statement begins with after any parentheses, in upper case, whatever mistakes
+// follow it.
 func FirstWord(text string) string {
 	l := lexer{reporter: &reporter{text: text}}
-	l.skipSpace()
+	for l.skipSpace(); strings.HasPrefix(l.rest(), "("); l.skipSpace() {
+		l.at++
+	}
 	return strings.ToUpper(l.take(continuesWord))
 }
 
@@ -110,10 +135,8 @@ func essence(text string) (parts []string) {
 			parts = append(parts, text[t.at:t.end])
 		}
 	}
-	if s.query != nil {
-		for _, item := range s.query.items {
-			parts = append(parts, cmp.Or(item.alias.text, p.nameOf(item.expr)))
-		}
+	for _, item := range p.items {
+		parts = append(parts, cmp.Or(item.alias.text, p.nameOf(item.expr)))
 	}
 	return parts
 }

@@ -1,6 +1,10 @@
 package sql
 
-import "ayder/query"
+import (
+	"slices"
+
+	"ayder/query"
+)
 
 // node is an expression as it is written. Nodes form a tree: what repeats an operand is expanded by the binder, which
 // counts it.
@@ -48,6 +52,11 @@ func (n *node) bareName() string {
 	return n.steps[0].name
 }
 
+// withSteps is a column in the place of n.
+func (n *node) withSteps(first, rest []step) *node {
+	return &node{op: columnNode, steps: slices.Concat(first, rest), at: n.at, end: n.end}
+}
+
 // walk visits n, which may be nil, and everything in it.
 func (n *node) walk(visit func(*node)) {
 	if n == nil {
@@ -55,6 +64,7 @@ func (n *node) walk(visit func(*node)) {
 	}
 	visit(n)
 	n.filter.walk(visit)
+	n.over.walk(visit)
 	for _, term := range n.order {
 		term.expr.walk(visit)
 	}
@@ -88,12 +98,16 @@ type option struct {
 type selectSyntax struct {
 	items                       []item
 	tables                      []tableSyntax
-	where, having               *node
+	where, having, qualify      *node
+	overs                       []namedOver
 	groups                      []*node
 	order                       []orderTerm
 	limit, offset               *node
 	distinct, groupBy, groupAll token
 	orderBy, ties, perWindow    token
+
+	isUnion bool // it is SELECT * of a query in parentheses, or of several with UNION ALL
+	counts       // of its tables
 }
 
 // given reports whether the statement has this token.
@@ -102,11 +116,24 @@ func (t token) given() bool { return t.kind != endToken }
 type item struct {
 	expr  *node
 	alias name
+
+	excluded []*node // of a star
+	star     *star   // of one that the binder has expanded
 }
 
 type tableSyntax struct {
-	topic, alias name
+	topic, alias name // a table that is no topic has only the place of the former
 	options      []option
+	columns      []name // after its alias
+	position     int    // in FROM; the binder sorts the tables by their numbers
+
+	branches []*selectSyntax // of a subquery
+	nests    bool            // that is the tables before a join, whose names stay in sight
+
+	// Of an UNNEST.
+	list     *node
+	numbered bool // WITH ORDINALITY
+	inSelect bool // see addUnnestOfSelect
 
 	// Of the tables after the first:
 	joinAt      int
@@ -114,6 +141,11 @@ type tableSyntax struct {
 	left, right bool // which sides are outer
 	on          *node
 }
+
+// isStream reports whether the table belongs in query.Select.From.
+func (t *tableSyntax) isStream() bool { return !t.lookup && t.list == nil }
+
+const unnamedSubquery = "unnamed_subquery"
 
 type orderTerm struct {
 	expr                   *node // nil: ALL

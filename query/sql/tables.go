@@ -9,54 +9,87 @@ import (
 	"ayder/query"
 )
 
-// declareTables checks the tables and the order of their joins.
+// declareTables numbers the tables, and binds those that are subqueries.
 func (b *binder) declareTables() {
-	lookups := 0
-	for i, t := range b.syntax.tables {
-		table := query.Table{Name: cmp.Or(t.alias.text, t.topic.text), At: t.topic.at}
-		if strings.Contains(t.topic.text, "*") {
-			table.Pattern = t.topic.text
-		} else {
-			table.Topic = t.topic.text
-		}
-		if t.lookup {
-			lookups++
-		}
-		switch {
-		case !t.lookup && lookups > 0:
-			b.fail(t.joinAt, "a JOIN within a time interval must come before every JOIN TABLE")
-		case !t.lookup && i > 1:
-			b.fail(t.joinAt, "a second JOIN within a time interval is not supported: write the first one to a topic "+
-				"with CREATE PIPELINE, or write JOIN TABLE for a lookup")
-		case lookups > lookupsMax:
-			b.fail(t.joinAt, "the statement has more than %d of JOIN TABLE", lookupsMax)
-		case t.lookup && t.right:
-			b.fail(t.joinAt, "RIGHT and FULL JOIN TABLE are not supported: write JOIN TABLE or LEFT JOIN TABLE")
-		case t.lookup && table.Pattern != "":
-			b.fail(t.topic.at, "JOIN TABLE needs one compacted topic, not a pattern")
-		case slices.ContainsFunc(b.tables, func(o query.Table) bool { return strings.EqualFold(o.Name, table.Name) }):
-			b.fail(max(t.topic.at, t.alias.at), "two tables are named %s: give each its own alias", spell(table.Name))
-		}
-		if b.err != nil {
-			return
-		}
-		b.tables = append(b.tables, table)
+	tables := slices.Clone(b.syntax.tables)
+	for i := range tables {
+		tables[i].position = i
+	}
+	others := slices.DeleteFunc(slices.Clone(tables), func(t tableSyntax) bool { return t.list != nil })
+	b.syntax.tables = append(others, slices.DeleteFunc(tables, func(t tableSyntax) bool { return t.list == nil })...)
+	b.subqueries = make([]*subquery, len(tables))
+	for i := 0; i < len(b.syntax.tables) && b.err == nil; i++ {
+		b.declareTable(i, &b.syntax.tables[i])
+	}
+}
+
+func (b *binder) declareTable(i int, t *tableSyntax) {
+	table := query.Table{Name: cmp.Or(t.alias.text, t.topic.text), At: t.topic.at}
+	switch {
+	case t.branches != nil:
+		b.subqueries[i] = b.bindSubquery(t)
+		table.Subqueries = b.subqueries[i].plans()
+	case t.list != nil:
+		table.Name = cmp.Or(table.Name, "unnest")
+		b.checkUnnest(t)
+	case strings.Contains(t.topic.text, "*"):
+		table.Pattern = t.topic.text
+	default:
+		table.Topic = t.topic.text
+	}
+	switch {
+	case b.err != nil:
+		return
+	case t.lookup && t.right:
+		b.fail(t.joinAt, "RIGHT and FULL JOIN TABLE are not supported: write JOIN TABLE or LEFT JOIN TABLE")
+	case t.lookup && table.Pattern != "":
+		b.fail(t.topic.at, "JOIN TABLE needs one compacted topic, not a pattern")
+	case slices.ContainsFunc(b.tableNames(), func(name string) bool { return strings.EqualFold(name, table.Name) }):
+		b.fail(max(t.topic.at, t.alias.at), "two tables are named %s: give each its own alias", spell(table.Name))
+	}
+	b.tables = append(b.tables, table)
+	if t.branches != nil {
+		b.exportDistinct(i)
+	} else {
 		b.tableOptions(&b.tables[i].Source, t.options)
 	}
 }
 
+// inTextOrder lists the tables as FROM has them.
+func (b *binder) inTextOrder() []int {
+	order := make([]int, len(b.tables))
+	for table, t := range b.syntax.tables {
+		order[t.position] = table
+	}
+	return order
+}
+
+// tablesBefore has a bit for each that FROM has before that one.
+func (b *binder) tablesBefore(table int) (bits uint) {
+	for _, earlier := range b.inTextOrder()[:b.syntax.tables[table].position] {
+		bits |= 1 << earlier
+	}
+	return bits
+}
+
 // finishTables narrows what is read to what the conditions let through, and puts the tables into the plan. The
-// conditions stay in the plan too.
-func (b *binder) finishTables(c conditions) {
-	streams := len(b.tables) - len(b.plan.Lookups)
+// conditions stay in the plan too. more are those that the block which reads this one has for its rows.
+func (b *binder) finishTables(more []*query.Expr) {
+	streams := len(b.tables) - len(b.plan.Lookups) - len(b.plan.Unnests)
 	ranges := make([]sourceRange, streams)
 	for table := range ranges {
 		// These comparisons are never true of NULL, so those of WHERE hold for each side of an outer join too.
-		restricting := c.where
+		restricting := slices.Concat(b.conditions.where, more)
 		if j := b.plan.Join; j != nil && !j.Sides[table].Outer {
-			restricting = slices.Concat(restricting, c.on[1])
+			restricting = append(restricting, b.conditions.on[1]...)
 		}
 		ranges[table] = b.rangeOf(table, restricting)
+		if b.subqueries[table] != nil {
+			b.finishSubquery(table, restricting)
+		}
+		if b.base != nil {
+			b.finishOvers(restricting)
+		}
 	}
 	if j := b.plan.Join; j != nil && j.Sides[0].Time == nil && j.Sides[1].Time == nil {
 		for table, partner := range []sourceRange{ranges[1], ranges[0]} {
@@ -65,25 +98,36 @@ func (b *binder) finishTables(c conditions) {
 			}
 		}
 	}
-	for i := range b.tables {
+	for i := range streams + len(b.plan.Lookups) {
 		t := &b.tables[i]
+		if t.Subqueries != nil {
+			continue
+		}
 		if i < streams {
+			t.Start = b.start
 			ranges[i].applyTo(&t.Source)
 			t.ExactRange = !b.inPipeline
 		}
-		if t.AllowedLatenessMs != nil && i >= streams {
-			b.fail(t.At, "allowed_lateness does not apply to JOIN TABLE, whose topic is read whole")
-		} else if t.AllowedLatenessMs != nil && t.ToTsMs == nil {
-			b.fail(t.At, "a table's allowed_lateness applies only with an upper bound on _time. "+
-				"That of a pipeline goes after its INTO topic")
-		}
-		if err := t.Check(); err != nil {
-			b.fail(t.At, "%s", strings.TrimPrefix(err.Error(), "source.decode."))
-		}
+		b.checkTopic(t, i >= streams)
 	}
-	b.plan.From = b.tables[:streams:streams]
+	b.plan.From, b.plan.ZoneRules = b.tables[:streams:streams], b.zoneRules
 	for i := range b.plan.Lookups {
 		b.plan.Lookups[i].Table = b.tables[streams+i]
+	}
+	for i := 0; b.mixesDigits && i < len(b.subscripted); i++ { // it is stored, and keeps the meaning that it had
+		b.subscripted[i].Subscripts = 0
+	}
+}
+
+func (b *binder) checkTopic(t *query.Table, isLookup bool) {
+	if t.AllowedLatenessMs != nil && isLookup {
+		b.fail(t.At, "allowed_lateness does not apply to JOIN TABLE, whose topic is read whole")
+	} else if t.AllowedLatenessMs != nil && t.ToTsMs == nil {
+		b.fail(t.At, "a table's allowed_lateness applies only with an upper bound on _time. "+
+			"That of a pipeline goes after its INTO topic")
+	}
+	if err := t.Check(); err != nil {
+		b.fail(t.At, "%s", strings.TrimPrefix(err.Error(), "source.decode."))
 	}
 }
 
@@ -126,23 +170,29 @@ func (r sourceRange) applyTo(s *query.Source) {
 // mirrored is each comparison with its operands swapped.
 var mirrored = map[string]string{"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
+// comparison takes apart one of something with a constant. column is nil for any other condition.
+func comparison(e *query.Expr) (column *query.Expr, op string, limit *query.Expr) {
+	switch {
+	case mirrored[e.Op] == "":
+	case isConstant(e.Args[1]):
+		return e.Args[0], e.Op, e.Args[1]
+	case isConstant(e.Args[0]):
+		return e.Args[1], mirrored[e.Op], e.Args[0]
+	}
+	return nil, "", nil
+}
+
 func (b *binder) rangeOf(table int, conditions []*query.Expr) sourceRange {
 	all := bounds{0, unbounded}
 	r := sourceRange{all, all, all}
 	for _, e := range conditions {
-		op := e.Op
-		if mirrored[op] == "" {
+		column, op, limit := comparison(e)
+		if column == nil {
 			continue
-		}
-		column, limit := e.Args[0], e.Args[1]
-		if isConstant(column) {
-			column, limit = limit, column
-			op = mirrored[op]
 		}
 		v := limit.Value
 		isCount := v.Kind() == query.Int && v.Int() < unbounded-1
 		switch {
-		case !isConstant(limit):
 		case isMeta(column, table, query.MetaTime):
 			if ms, ok := v.TimeMs(); ok {
 				r.times.narrow(op, ms, holds(op, timeValue(ms), limit))

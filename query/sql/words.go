@@ -23,35 +23,31 @@ var needAS = wordSet(`ANTI ASC ASOF COLLATE CROSS DESC EMIT ESCAPE FOR FULL GLOB
 var afterAlias = strings.Fields("FROM WHERE GROUP HAVING ORDER LIMIT OFFSET JOIN LEFT RIGHT INNER FULL ON WITH")
 
 const (
-	noSubqueries = "subqueries are not supported: write the inner query to a topic with CREATE PIPELINE, " +
-		"and read that"
-	inPlaceOfOver  = "group by TUMBLE, HOP or SESSION, and rank with ORDER BY and LIMIT n PER WINDOW"
+	noSubqueries = "a subquery can be only in FROM or WITH: join it there, or compare each row with an aggregate " +
+		"that has OVER"
 	noWindowTables = "window table functions are not supported: read the topic itself, and write " +
 		"GROUP BY TUMBLE(time, INTERVAL '1 minute')"
 	noGroupingSets = "ROLLUP, CUBE and GROUPING SETS are not supported: run one query for each grouping"
 	noBits         = "bitwise operators are not supported"
 	noRegexp       = "SIMILAR TO, GLOB, REGEXP and ~ are not supported: write LIKE, or regexp_matches(text, pattern)"
-	joinForms      = "write JOIN ... ON with a key and a time interval, or JOIN TABLE ... ON for a lookup"
-	noChanges      = "a topic's messages are only produced and read. To keep writing the rows of a query to a " +
+	joinForms      = "write JOIN ... ON with a key and a time interval, JOIN TABLE ... ON for a lookup, " +
+		"or unnest(list) for its elements"
+	noChanges = "a topic's messages are only produced and read. To keep writing the rows of a query to a " +
 		"topic, write CREATE PIPELINE name INTO topic AS SELECT ..."
 )
 
 // refusals say what is not supported, by the one or two tokens that begin it. They are looked up only where the parser
 // cannot go on, so they reserve no word.
 var refusals = map[string]string{
-	"UNION": `UNION is not supported: read several topics with a pattern, as in FROM "orders.*", or run each query ` +
-		"by itself",
 	"INTERSECT":       "INTERSECT is not supported: " + joinForms,
 	"EXCEPT":          "EXCEPT is not supported: write a LEFT JOIN, and keep the rows whose right side IS NULL",
-	"OVER":            "window functions (OVER) are not supported: " + inPlaceOfOver,
-	"QUALIFY":         "QUALIFY is not supported: rank with ORDER BY and LIMIT n PER WINDOW, or use arg_max",
-	"WINDOW":          "the WINDOW clause is not supported: write GROUP BY TUMBLE(time, size), HOP or SESSION",
+	"WINDOW":          "WINDOW only names an OVER: for windows in time, write GROUP BY TUMBLE, HOP or SESSION",
 	"EMIT":            "EMIT is not supported: for continuous results, write CREATE PIPELINE name INTO topic AS SELECT",
 	"CROSS":           "CROSS JOIN is not supported: " + joinForms,
 	"NATURAL":         "NATURAL JOIN is not supported: " + joinForms,
 	"POSITIONAL":      "POSITIONAL JOIN is not supported: " + joinForms,
 	"ASOF":            "ASOF JOIN is not supported: " + joinForms,
-	"LATERAL":         "LATERAL is not supported: " + joinForms,
+	"LATERAL":         "LATERAL is supported only before UNNEST: " + unnestInFrom,
 	"SEMI":            "SEMI JOIN is not supported: write a JOIN with SELECT DISTINCT",
 	"ANTI":            "ANTI JOIN is not supported: write a LEFT JOIN, and keep the rows whose right side IS NULL",
 	"OUTER":           "OUTER needs LEFT, RIGHT or FULL before it",
@@ -86,7 +82,6 @@ var refusals = map[string]string{
 
 // otherStatements say what to do in place of a statement that begins with these one or two words.
 var otherStatements = map[string]string{
-	"WITH":                "write the inner query to a topic with CREATE PIPELINE, and read that",
 	"FROM":                "begin with SELECT",
 	"VALUES":              "a statement reads a topic",
 	"INSERT":              noChanges,

@@ -1,0 +1,214 @@
+package query
+
+import (
+	"math"
+	"slices"
+)
+
+// Clock implements Windowed.
+func (o *treeOperator) Clock(source int) Clock {
+	if o.clocks[source].isLogTime() {
+		return nil
+	}
+	return func(m *Message) (int64, bool) { return o.readClock(source, m) }
+}
+
+// TimeName implements Windowed.
+func (o *treeOperator) TimeName(source int) (string, bool) {
+	name, ok := timeName(o.clocks[source].WindowTime)
+	return name, ok && o.clocks[source].Unnests == nil
+}
+
+// LatenessMs implements Windowed.
+func (o *treeOperator) LatenessMs() int64 { return o.program.AllowedLatenessMs }
+
+// Latest implements Windowed.
+func (o *treeOperator) Latest(source int) (int64, bool) {
+	return o.streams[source].latestMs, o.streams[source].latestMs != math.MinInt64
+}
+
+// Watermark implements Windowed.
+func (o *treeOperator) Watermark(source int) (int64, bool) {
+	ms, ok := o.Latest(source)
+	return o.watermarkAt(ms), ok
+}
+
+func (o *treeOperator) watermarkAt(ms int64) int64 {
+	return max(o.watermark, max(ms, -timeMsMax)-o.LatenessMs())
+}
+
+// StartAt implements Windowed.
+func (o *treeOperator) StartAt(source int, watermarkMs int64) {
+	if watermarkMs >= -timeMsMax {
+		o.streams[source].latestMs = min(watermarkMs, timeMsMax)
+	}
+	o.watermark = o.lowestMs()
+	o.behind = o.watermark != math.MinInt64
+}
+
+// Rewind implements Windowed.
+func (o *treeOperator) Rewind(source int, ms int64) {
+	o.streams[source].latestMs, o.watermark = math.MinInt64, math.MinInt64
+	o.reach(&o.streams[source], ms)
+	for i := 0; o.watermark != math.MinInt64 && i < len(o.timed); i++ {
+		for side, delays := range o.timed[i].delays {
+			o.timed[i].windows.Rewind(side, delays.at(o.watermark))
+		}
+	}
+}
+
+// Reach implements Windowed. Only a window that takes a topic's messages as they come allows more than the lateness.
+func (o *treeOperator) Reach(ms int64) int64 {
+	reach := int64(math.MaxInt64)
+	for i := range o.streams {
+		b := o.streams[i].block
+		for b.next != nil && (b.windows == nil || o.byArrival[b.Program]) {
+			b = b.next
+		}
+		if b.Join != nil {
+			return ms + o.LatenessMs()
+		}
+		reach = min(reach, b.windows.Reach(ms))
+	}
+	return reach + o.LatenessMs()
+}
+
+// NextDue implements Windowed.
+func (o *treeOperator) NextDue(source int) (int64, bool) {
+	ms := int64(math.MaxInt64)
+	for _, b := range o.timed {
+		if own, due := b.dueMs(); due {
+			ms = min(ms, own)
+		}
+	}
+	if o.Pending() || ms <= o.watermark {
+		return o.streams[source].latestMs, true
+	}
+	return max(min(ms, timeMsMax+1)+o.LatenessMs(), -timeMsMax), ms <= timeMsMax-o.LatenessMs()
+}
+
+// Upgrade implements Windowed. No earlier release has run such a statement.
+func (o *treeOperator) Upgrade() bool { return false }
+
+// Timing implements Windowed.
+func (o *treeOperator) Timing() string {
+	text := "tree " + o.clocksMeaning()
+	for _, b := range o.timed {
+		text += b.windows.Timing()
+	}
+	return text
+}
+
+func (o *treeOperator) clocksMeaning() (text string) {
+	for _, c := range o.clocks {
+		text += c.WindowTime.Canonical() + ";"
+		for _, u := range c.Unnests {
+			text += u.List.Canonical() + ";"
+		}
+	}
+	return text
+}
+
+// NeedsFrom implements Windowed.
+func (o *treeOperator) NeedsFrom(watermarkMs int64) (fromMs int64, all bool) {
+	fromMs, all = watermarkMs, true
+	for _, b := range o.timed {
+		ms, whole := b.rowsFrom(b.watermarkAt(max(watermarkMs, -timeMsMax)), true)
+		fromMs, all = min(fromMs, ms), all && whole
+	}
+	return fromMs, all
+}
+
+func (b *block) watermarkAt(ms int64) int64 { return delays(slices.Concat(b.delays...)).at(ms) }
+
+// rowsFrom is the event time from which on messages are in the rows that b gives after a watermark of its own.
+// withOver adds those that have only left their mark in a partition.
+func (b *block) rowsFrom(ms int64, withOver bool) (fromMs int64, all bool) {
+	all = true
+	if b.windows != nil && (b.Over == nil || withOver) {
+		ms, all = b.windows.NeedsFrom(ms)
+	}
+	fromMs, whole := b.inputsFrom(max(ms, -timeMsMax), withOver)
+	return fromMs, all && whole
+}
+
+// inputsFrom is the same for the rows that b gets from a time on.
+func (b *block) inputsFrom(ms int64, withOver bool) (fromMs int64, all bool) {
+	fromMs, all = ms, true
+	for _, input := range b.inputs {
+		before := ms
+		if input.Window != nil { // the time may be the window's end, at which it has closed
+			before--
+		}
+		own, whole := input.rowsFrom(before, withOver)
+		fromMs, all = min(fromMs, own), all && whole
+	}
+	return fromMs, all
+}
+
+// RowTimes implements Windowed.
+func (o *treeOperator) RowTimes(ms int64) RowTimes {
+	watermarkMs := o.watermarkAt(ms)
+	return o.blocks[len(o.blocks)-1].rowTimes(watermarkMs, func(stream int) RowTimes {
+		t := RowTimes{map[string]int64{}, watermarkMs}
+		if name, ok := o.TimeName(stream); ok {
+			t.Of[name] = watermarkMs
+		}
+		return t
+	})
+}
+
+// rowTimes takes those of the messages that each stream has yet to give.
+func (b *block) rowTimes(watermarkMs int64, ofStream func(int) RowTimes) (t RowTimes) {
+	switch {
+	case b.windows != nil && b.Over == nil:
+		t = b.windows.RowTimes(b.watermarkAt(watermarkMs))
+		t.OtherMs, _ = b.inputsFrom(t.OtherMs, false)
+		return t
+	case b.inputs == nil:
+		t = ofStream(b.streams[0])
+	default:
+		t = b.inputs[0].rowTimes(watermarkMs, ofStream)
+		for _, input := range b.inputs[1:] {
+			t = t.Lowest(input.rowTimes(watermarkMs, ofStream))
+		}
+	}
+	if b.Over != nil {
+		return t
+	}
+	return PassTimes(b.op, t)
+}
+
+// SpanMs implements Paced.
+func (o *treeOperator) SpanMs() int64 {
+	ms := o.LatenessMs()
+	for _, b := range o.timed {
+		if b.Join != nil {
+			ms += b.Join.SizeMs
+		}
+	}
+	return ms
+}
+
+// NextExpiry implements Paced.
+func (o *treeOperator) NextExpiry() (int64, bool) {
+	ms := int64(math.MaxInt64)
+	for _, b := range o.timed {
+		if j, ok := b.op.(Paced); ok {
+			if own, waits := j.NextExpiry(); waits {
+				ms = min(ms, delays(slices.Concat(b.delays...)).reaches(own)+o.LatenessMs())
+			}
+		}
+	}
+	return ms, ms <= timeMsMax
+}
+
+// Outer implements Paced.
+func (o *treeOperator) Outer(source int) bool {
+	for b, side := o.streams[source].block, o.streams[source].side; b != nil; b, side = b.next, b.side {
+		if b.Join != nil && !b.Join.Sides[side].Outer {
+			return false
+		}
+	}
+	return true
+}
