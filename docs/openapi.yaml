@@ -1478,7 +1478,7 @@ paths:
                           type: object
                           required: [side, topic, partition, offset, end]
                           properties:
-                            side: {enum: [source, left, right]}
+                            side: {type: string, description: '`source`; `left` or `right` of two; or `source1`, `source2` and so on, in the order of the statement'}
                             topic: {type: string}
                             partition: {type: integer, format: int64}
                             offset: {type: integer, format: int64, description: the next one to read}
@@ -4854,8 +4854,8 @@ components:
     FirstSkipped:
       type: object
       description: the first skipped message, if any; for a pipeline, the first since this node started running it
-      required: [partition, offset, reason]
-      properties: {topic: {type: string, description: if the source is a pattern}, partition: {type: integer, format: int64}, offset: {type: integer, format: int64}, reason: {type: string}}
+      required: [reason]
+      properties: {topic: {type: string, description: 'if the source is a pattern, or one of more than two in a pipeline'}, partition: {type: integer, format: int64, description: 'missing, like `offset`, for a row of a subquery that groups, sorts or joins'}, offset: {type: integer, format: int64}, reason: {type: string}}
     DeletedTopics:
       type: array
       description: the topics of a pattern that were deleted during the request, if any; the result may lack some of their messages
