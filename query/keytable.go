@@ -36,12 +36,16 @@ func (t *keyTable[T]) hash(key []byte) uint32 { return uint32(maphash.Bytes(t.se
 func (t *keyTable[T]) hashOf(id int32) uint32 { return t.slots.at(id).hash }
 
 func (t *keyTable[T]) bucket(hash uint32) *int32 {
-	n := uint32(t.buckets.len)
-	mask := uint32(1)<<bits.Len32(n) - 1
-	if hash&mask >= n { // that one has not been split off yet
+	return t.buckets.at(linearBucket(hash, t.buckets.len))
+}
+
+// linearBucket is the bucket of a hash among so many.
+func linearBucket(hash uint32, buckets int32) int32 {
+	mask := uint32(1)<<bits.Len32(uint32(buckets)) - 1
+	if hash&mask >= uint32(buckets) { // that one has not been split off yet
 		mask >>= 1
 	}
-	return t.buckets.at(int32(hash & mask))
+	return int32(hash & mask)
 }
 
 // find returns the item of that hash which hasKey accepts, or none.

@@ -288,7 +288,7 @@ func (b *binder) finishOvers(conditions []*query.Expr) {
 // defaultExpiryMs is seven days, which outlasts a long weekend and the three days for which webhooks are commonly sent
 // again. The rows of longer windows are further apart than that, so they get seven of those.
 func (b *binder) defaultExpiryMs(over *query.Over) int64 {
-	if over.PartitionBy == nil { // the state cannot grow by keys
+	if len(over.PartitionBy) == 0 { // the state cannot grow by keys
 		return query.WindowMsMax
 	}
 	unitMs := int64(24 * 3600 * 1000)
