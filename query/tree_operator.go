@@ -230,10 +230,10 @@ func (o *treeOperator) pass(b *block, row Row) {
 	case b.windows != nil && row.SinceMs == Pair:
 		o.sinceMs = Pair
 		if slices.ContainsFunc(b.inputs, (*block).remembers) {
-			o.sinceMs, _ = b.inputsFrom(int64(row.TimeMs)-b.Join.SizeMs, false)
+			o.sinceMs = b.inputsFrom(int64(row.TimeMs)-b.Join.SizeMs, (*block).rowsNeed)
 		}
 	case b.windows != nil:
-		o.sinceMs, _ = b.inputsFrom(row.SinceMs, false)
+		o.sinceMs = b.inputsFrom(row.SinceMs, (*block).rowsNeed)
 	}
 	switch {
 	case row.Lost != nil:

@@ -112,38 +112,51 @@ func (o *treeOperator) clocksMeaning() (text string) {
 // NeedsFrom implements Windowed.
 func (o *treeOperator) NeedsFrom(watermarkMs int64) (fromMs int64, all bool) {
 	fromMs, all = watermarkMs, true
+	own := func(b *block, ms int64) int64 {
+		ms, whole := b.windows.NeedsFrom(ms)
+		all = all && whole
+		return ms
+	}
 	for _, b := range o.timed {
-		ms, whole := b.rowsFrom(b.watermarkAt(max(watermarkMs, -timeMsMax)), true)
-		fromMs, all = min(fromMs, ms), all && whole
+		fromMs = min(fromMs, b.inputsFrom(own(b, b.watermarkAt(max(watermarkMs, -timeMsMax))), own))
 	}
 	return fromMs, all
 }
 
 func (b *block) watermarkAt(ms int64) int64 { return delays(slices.Concat(b.delays...)).at(ms) }
 
-// rowsFrom is the event time from which on messages are in the rows that b gives after a watermark of its own.
-// withOver adds those that have only left their mark in a partition.
-func (b *block) rowsFrom(ms int64, withOver bool) (fromMs int64, all bool) {
-	all = true
-	if b.windows != nil && (b.Over == nil || withOver) {
-		ms, all = b.windows.NeedsFrom(ms)
-	}
-	fromMs, whole := b.inputsFrom(max(ms, -timeMsMax), withOver)
-	return fromMs, all && whole
-}
-
-// inputsFrom is the same for the rows that b gets from a time on.
-func (b *block) inputsFrom(ms int64, withOver bool) (fromMs int64, all bool) {
-	fromMs, all = ms, true
+// inputsFrom is the event time from which on messages are behind the rows that b gets from a time on. own is the same
+// for the inputs of a block with a state, and the rows that it gives after a watermark.
+func (b *block) inputsFrom(ms int64, own func(b *block, watermarkMs int64) int64) int64 {
+	ms = max(ms, -timeMsMax)
+	fromMs := ms
 	for _, input := range b.inputs {
 		before := ms
 		if input.Window != nil { // the time may be the window's end, at which it has closed
 			before--
 		}
-		own, whole := input.rowsFrom(before, withOver)
-		fromMs, all = min(fromMs, own), all && whole
+		if input.windows != nil {
+			before = own(input, before)
+		}
+		fromMs = min(fromMs, input.inputsFrom(before, own))
 	}
-	return fromMs, all
+	return fromMs
+}
+
+// rowsNeed leaves out the messages that have only left their mark in a partition of OVER.
+func (b *block) rowsNeed(watermarkMs int64) int64 {
+	if b.Over == nil {
+		watermarkMs, _ = b.windows.NeedsFrom(watermarkMs)
+	}
+	return watermarkMs
+}
+
+// rowsShow also leaves out how long a session that has closed may have been, or a reader would wait for a day.
+func (b *block) rowsShow(watermarkMs int64) int64 {
+	if b.Over == nil && b.query.window.sessions() {
+		return min(watermarkMs-b.query.window.size, b.windows.RowTimes(watermarkMs).OtherMs)
+	}
+	return b.rowsNeed(watermarkMs)
 }
 
 // RowTimes implements Windowed.
@@ -163,7 +176,7 @@ func (b *block) rowTimes(watermarkMs int64, ofStream func(int) RowTimes) (t RowT
 	switch {
 	case b.windows != nil && b.Over == nil:
 		t = b.windows.RowTimes(b.watermarkAt(watermarkMs))
-		t.OtherMs, _ = b.inputsFrom(t.OtherMs, false)
+		t.OtherMs = b.inputsFrom(t.OtherMs, (*block).rowsShow)
 		return t
 	case b.inputs == nil:
 		t = ofStream(b.streams[0])

@@ -18,6 +18,7 @@ type stage struct {
 	options []string
 	filters bool     // it only leaves rows out
 	grouped bool     // it has a window
+	nested  bool     // it reads a subquery
 	times   []string // of its rows, by which a later stage may go
 
 	replaced bool  // by a statement with one more aggregate
@@ -43,11 +44,15 @@ func (c *chain) addStage() {
 	}
 	at := pick(times...)
 	c.needsClosers = c.needsClosers || at == "at" // no pipeline knows that it follows the clock
-	switch kind := pick("filter", "window", "window", "join", "windowed join"); {
+	switch kind := pick("filter", "window", "window", "join", "windowed join", "over", "window over window"); {
 	case kind == "filter" || (len(c.stages) == 0 && c.length > 1 && oneIn(4)):
 		s.filter(at, times)
+	case kind == "over":
+		s.over(at)
+	case kind == "window over window":
+		s.windowOverWindow(at)
 	case kind == "window" || len(c.feeds) > 1:
-		s.window(s.input+" l", "l.g", "l.v", "l."+at)
+		s.window(s.sameRows(at)+" l", "l.g", "l.v", "l."+at)
 	default:
 		s.join(c, at, kind != "join")
 	}
@@ -74,7 +79,50 @@ func (s *stage) filter(at string, times []string) {
 	if oneIn(3) {
 		s.query = fmt.Sprintf("SELECT g, v, kept, %s AS at, %[1]s AS renamed FROM %s WHERE kept", at, s.input)
 		s.times = []string{"renamed"}
+	} else if oneIn(3) {
+		s.nested = true
+		s.query = fmt.Sprintf("SELECT * FROM %s WHERE kept", s.inParts())
 	}
+}
+
+// sameRows is the input, or a subquery that has just its rows.
+func (s *stage) sameRows(at string) string {
+	if !oneIn(3) {
+		return s.input
+	}
+	s.nested = true
+	twice := pick(s.input+", unnest([1, 2])", fmt.Sprintf("(SELECT * FROM %s UNION ALL SELECT * FROM %[1]s)", s.input))
+	return pick(s.inParts(), fmt.Sprintf(
+		"(SELECT * FROM %s QUALIFY row_number() OVER (PARTITION BY _topic, _partition, _offset ORDER BY %s) = 1)",
+		twice, pick(at, "_time")))
+}
+
+// inParts reads the input three times.
+func (s *stage) inParts() string {
+	var parts []string
+	for i := range 3 {
+		parts = append(parts, fmt.Sprintf("SELECT * FROM %s WHERE _offset %% 3 = %d", s.input, i))
+	}
+	return "(" + strings.Join(parts, " UNION ALL ") + ")"
+}
+
+// over has only functions whose results do not depend on the order of rows that tie.
+func (s *stage) over(at string) {
+	from := s.sameRows(at)
+	s.times = []string{"renamed"}
+	s.query = fmt.Sprintf("SELECT g, sum(v) OVER w + rank() OVER w AS v, kept, %s AS at, %[1]s AS renamed FROM %s "+
+		"WINDOW w AS (PARTITION BY g ORDER BY %[1]s)", at, from)
+}
+
+func (s *stage) windowOverWindow(at string) {
+	var inner stage
+	inner.window(s.sameRows(at)+" l", "l.g", "l.v", "l."+at)
+	times := []string{"_time", "until", "since"}
+	if strings.Contains(inner.query, "SESSION") {
+		times = times[:2]
+	}
+	s.nested = true
+	s.window("("+inner.query+") l", "l.g", "l.v * l.n", "l."+pick(times...))
 }
 
 func (s *stage) window(from, group, amount, at string) {
@@ -92,15 +140,21 @@ func (s *stage) window(from, group, amount, at string) {
 func (s *stage) join(c *chain, at string, windowed bool) {
 	kind := pick("INNER", "LEFT", "RIGHT", "FULL")
 	left, right := "l."+at, "r."+c.rawTime()
+	other := c.newFeed(c.name + "_other").table
 	from := fmt.Sprintf("%s l %s JOIN %s r ON l.g = r.g AND %s BETWEEN %s - %s AND %[5]s + %[7]s",
-		s.input, kind, c.newFeed(c.name+"_other").table, right, left,
-		interval(pick(0, 0, 500, 2000)), interval(pick(300, 1000, 3000)))
+		s.sameRows(at), kind, other, right, left, interval(pick(0, 0, 500, 2000)), interval(pick(300, 1000, 3000)))
 	group, amount := "coalesce(l.g, r.g)", "coalesce(l.v, 0) + 1000 * coalesce(r.v, 0)"
+	if kind == "LEFT" && oneIn(2) {
+		from += fmt.Sprintf(" LEFT JOIN %s x ON l.g = x.g AND x.%s BETWEEN %s - %s AND %[3]s + %[5]s",
+			other, c.rawTime(), left, interval(0), interval(pick(300, 1000)))
+		amount += " + 1000000 * coalesce(x.v, 0)"
+	}
 	if windowed && kind != "FULL" { // in which either time may be NULL
 		s.window(from, group, amount, map[string]string{"INNER": pick(left, right), "LEFT": left, "RIGHT": right}[kind])
 	} else {
 		s.query = fmt.Sprintf("SELECT %s AS g, %s AS v, coalesce(l.kept, r.kept) AS kept, "+
-			"%s AS left_at, %s AS right_at, coalesce(%[3]s, %[4]s) AS at FROM %s", group, amount, left, right, from)
+			"%s AS left_at, %s AS right_at, coalesce(%[3]s::TIMESTAMP, %[4]s::TIMESTAMP) AS at FROM %s",
+			group, amount, left, right, from)
 		s.times = map[string][]string{
 			"INNER": {"_time", "left_at", "right_at"}, "LEFT": {"_time", "left_at", "at"},
 			"RIGHT": {"_time", "right_at", "at"}, "FULL": {"_time", "at"},

@@ -102,7 +102,7 @@ func (w *world) newChain(name string) *chain {
 func (c *chain) operate(until time.Time) {
 	for i, s := range c.stages {
 		time.Sleep(pick(0, 0, rand.N(liveFor/2)))
-		fromLatest := i == 0 && s.grouped && len(c.feeds) == 1 && oneIn(3)
+		fromLatest := i == 0 && s.grouped && len(c.feeds) == 1 && !strings.Contains(s.query, "l.n") && oneIn(3)
 		if fromLatest {
 			s.options = append(s.options, "start = 'latest'")
 		}
@@ -177,7 +177,8 @@ func (c *chain) check() {
 
 // followsFilter reports whether one statement can do the work of both.
 func (s *stage) followsFilter(before *stage) bool {
-	return s.grouped && !strings.Contains(s.query, " JOIN ") && strings.HasPrefix(before.query, "SELECT * ")
+	return s.grouped && !s.nested && !strings.Contains(s.query, " JOIN ") &&
+		strings.HasPrefix(before.query, "SELECT * ")
 }
 
 // compare wants each row of a query once, and no other. Rows from before a replacement lack its column.
