@@ -1,0 +1,78 @@
+package eval
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"ayder/broker/problem"
+)
+
+func (f *store) statement(text string, topics ...string) *stepper {
+	return f.pipeline("p", fmt.Sprintf(`"into":"out","sql":%q`, text), topics...)
+}
+
+func TestAMessageWhoseRowsDoNotFitHasNone(t *testing.T) {
+	f := newStore(t, 1, "l")
+	s := f.statement("SELECT x, text FROM l, unnest(a) AS t(x)", "l")
+	large := fmt.Sprintf(`{"a":[%s0],"text":%q}`, strings.Repeat("0,", 200), strings.Repeat("x", 10_000))
+	f.produceTo("l", 0, `{"a":[1]}`, large, `{"a":[2]}`)
+	s.drain()
+	want := []string{`{"x":1,"text":null}`, `{"x":2,"text":null}`}
+	if !slices.Equal(s.rows, want) || s.counts.Skipped != 1 {
+		t.Errorf("%d rows, and %d skipped", len(s.rows), s.counts.Skipped)
+	}
+}
+
+// One message releases more rows than a step can hold, and the pipeline crashes after each step.
+func TestTheRowsOfOverGoOnInTheNextSteps(t *testing.T) {
+	const peers = 3000
+	f := newStore(t, 1, "l")
+	s := f.statement("SELECT id, count(*) OVER (ORDER BY ts) AS n, lpad('', 200, 'x') AS text FROM l", "l")
+	var want []string
+	for id := range peers {
+		f.produceTo("l", 0, fmt.Sprintf(`{"id":%d,"ts":1}`, id))
+		want = append(want, fmt.Sprintf(`{"id":%d,"n":%d,"text":%q}`, id, peers, strings.Repeat("x", 200)))
+	}
+	f.produceTo("l", 0, `{"ts":2}`)
+	steps := 0
+	for r := s.once(); r.More; r = s.once() {
+		if r.Step != nil && len(r.Step.Rows) > 0 {
+			steps++
+			s.restart()
+		}
+	}
+	if !slices.Equal(s.rows, want) || steps < 3 {
+		t.Errorf("%d rows in %d steps", len(s.rows), steps)
+	}
+}
+
+func TestAPipelineHasNewSQLOnlyOnceEveryNodeKnowsIt(t *testing.T) {
+	f := newStore(t, 1, "l")
+	f.env.Upgraded = func() bool { return false }
+	const window = " FROM l GROUP BY TUMBLE(_time, INTERVAL 1 DAY"
+	for text, refused := range map[string]bool{
+		"SELECT a[1], l.*, unnest, header, qualify.over FROM l": false,
+		"SELECT sum(a)" + window + ")":                          false,
+		"SELECT sum(a)" + window + ", 'UTC')":                   true,
+		"SELECT median(a)" + window + ")":                       true,
+		"WITH x AS (SELECT a FROM l) SELECT b FROM l":           true,
+		"SELECT a FROM (SELECT a FROM l)":                       true,
+		"SELECT a FROM l UNION ALL SELECT b FROM l":             true,
+		"SELECT x FROM l, unnest(a) x":                          true,
+		"SELECT unnest(a) FROM l":                               true,
+		"SELECT lag(a) OVER (ORDER BY _time) FROM l":            true,
+		"SELECT * EXCLUDE a FROM l":                             true,
+		"SELECT a.* FROM l":                                     true,
+		"SELECT a[b] FROM l":                                    true,
+		"SELECT header('a') FROM l":                             true,
+		"SELECT [a] FROM l":                                     true,
+	} {
+		_, err := NewPlan(&f.env, Definition{Into: "out", SQL: text}, nil)
+		if errors.Is(err, problem.NotUpgraded) != refused || (err != nil) != refused {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
