@@ -1478,7 +1478,7 @@ paths:
                           type: object
                           required: [side, topic, partition, offset, end]
                           properties:
-                            side: {type: string, description: '`source`; `left` or `right` of two; or `source1`, `source2` and so on, in the order of the statement'}
+                            side: {enum: [source, left, right, source1, source2, source3, source4, source5, source6, source7, source8], description: 'of one input, of two, or of more; in the order of the statement'}
                             topic: {type: string}
                             partition: {type: integer, format: int64}
                             offset: {type: integer, format: int64, description: the next one to read}
