@@ -72,12 +72,13 @@ func (r *Executor) place(c *pipeCursor) (there bool, err error) {
 }
 
 // rank is where c's message stands in the merge. Messages between two ends of windows cannot make each other late, so a
-// pattern takes those topic by topic: changing among thousands of topics costs more than a message does.
+// pattern takes those topic by topic: changing among thousands of topics costs more than a message does. The
+// messages behind c's may be older by the lateness.
 func (r *Executor) rank(c *pipeCursor) mergeRank {
 	if c.topic == 0 || r.windows == nil || r.paced != nil || c.placeMs == noTime {
 		return c.rank()
 	}
-	return c.rankAt(r.windows.Reach(c.placeMs))
+	return c.rankAt(r.windows.Reach(c.placeMs - r.windows.LatenessMs()))
 }
 
 // rewind takes the watermark back to c's message if the server's clock was ahead and has moved it, or all messages

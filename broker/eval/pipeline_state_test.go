@@ -269,6 +269,19 @@ func TestAPatternFollowsItsTopics(t *testing.T) {
 	}
 }
 
+// Each topic's messages are within the lateness, so the order in which the topics are read must not make one late.
+func TestAPatternLeavesTheLatenessToEachTopic(t *testing.T) {
+	f := newStore(t, 1, "d.1", "d.2")
+	s := f.pipeline("p", `"query":{"source":{"pattern":"d.*"},"aggregate":{"measures":[{"op":"count"}]},
+		"window":{"size_ms":30,"ts_field":"ts","allowed_lateness_ms":12}}`, "d.*")
+	for _, topic := range []string{"d.1", "d.2"} {
+		f.produceTo(topic, 0, `{"ts":30}`, `{"ts":25}`, `{"ts":55}`)
+	}
+	if read := s.drain(); read != 6 || s.counts.Late > 0 {
+		t.Errorf("%+v", s.counts)
+	}
+}
+
 func TestEmptyMessagesCountTowardsASave(t *testing.T) {
 	f := newStore(t, 1, "l")
 	s := f.pipeline("p", countByID, "l")
