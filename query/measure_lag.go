@@ -10,7 +10,7 @@ const LagMax = 100
 type lags struct{ keptRows }
 
 func (s *lags) add(c int32, m *measure, values []Value, _ uint64) {
-	s.row = appendValue(s.row[:0], values[m.place])
+	s.row = appendColumn(s.row[:0], &values[m.place])
 	list := s.lists.at(c)
 	s.trim(list, m.back)
 	s.push(list, s.row)

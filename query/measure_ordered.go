@@ -31,7 +31,7 @@ func (s *orderedRows) encode(m *measure, values []Value) bool {
 	for _, place := range m.keys {
 		s.row = appendValue(s.row, values[place])
 	}
-	s.row = appendValue(s.row, values[m.place])
+	s.row = appendColumn(s.row, &values[m.place])
 	return true
 }
 

@@ -57,7 +57,7 @@ func appendValue(b []byte, v Value) []byte {
 	return appendTagged(b, v)
 }
 
-// appendColumn is appendValue for what later expressions read as a column. Only a subquery has a zoneless one.
+// appendColumn is appendValue for a state that 0.8.0 did not have, which can keep a Time zoneless.
 func appendColumn(b []byte, v *Value) []byte {
 	if v.variant == zoneless {
 		return appendParts(b, storedZoneless, *v)

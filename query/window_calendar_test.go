@@ -182,8 +182,8 @@ func TestCalendarsInStatements(t *testing.T) {
 		{"SELECT hour(_time AT TIME ZONE v) AS x FROM t", `"Asia/Tokyo";"utc";"?"`, `{"x":17}{"x":8}{"x":null}|`},
 		{"SELECT hour(_time AT TIME ZONE v) AS x FROM t", `"+09:00"`, "is not the name of a time zone"},
 		{"SELECT " + day + berlin + " AS x FROM t GROUP BY " + day, noon, `{"x":"2024-06-30T22:00:00Z"}|`},
-		// It would be an instant after a restart, so it is one before.
-		{"SELECT max(v::TIMESTAMP)" + berlin + " AS x FROM t", `"2024-07-01 12:00"`, shown},
+		{"SELECT max(v::TIMESTAMP)" + berlin + " AS x FROM t", local, "may have had no zone"},
+		{"SELECT max(v::TIMESTAMP)::TIMESTAMPTZ" + berlin + " AS x FROM t", `"2024-07-01 12:00"`, shown},
 		{"SELECT count(*) FROM t GROUP BY TUMBLE(v" + berlin + ", '1 day')", noon, "write TUMBLE(time, size, zone)"},
 		{"SELECT window_start AS x FROM t GROUP BY TUMBLE(v" + berlin + ", '1 hour')", local, utc},
 		{"SELECT window_end AS x FROM t GROUP BY TUMBLE(v, INTERVAL 3 MONTHS)", noon, `{"x":"2024-10-01T00:00:00Z"}|`},

@@ -112,7 +112,8 @@ func (b *statementBinder) statement(s *statementSyntax) *Statement {
 	if s.query != nil {
 		b.inPipeline = s.kind == CreatePipeline
 		root := b.bindBlock(s.query)
-		b.inTurn(root.showOutputs, func() { root.pipeline(s, st) }, func() { root.finishTables(nil) })
+		b.inTurn(root.showOutputs, func() { root.pipeline(s, st) }, func() { root.finishTables(nil) },
+			func() { b.failIf(0, root.plan.CheckZones()) })
 		st.Select = root.plan
 	}
 	for i := 1; i <= len(b.params) && b.err == nil; i++ {
@@ -255,11 +256,15 @@ func (b *binder) check(e *query.Expr) {
 	if b.err != nil {
 		return
 	}
-	err := query.CheckExpr(e)
+	b.failIf(e.At, query.CheckExpr(e))
+}
+
+// failIf takes the place of an error that has none.
+func (b *statementBinder) failIf(at int, err error) {
 	if mistake, ok := errors.AsType[*query.ExprError](err); ok {
 		b.fail(mistake.At, "%s", mistake.Message)
 	} else if err != nil {
-		b.fail(e.At, "%v", err)
+		b.fail(at, "%v", err)
 	}
 }
 
