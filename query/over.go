@@ -1,6 +1,10 @@
 package query
 
-import "cmp"
+import (
+	"bytes"
+	"cmp"
+	"unsafe"
+)
 
 // running computes the functions of an Over for rows that it is given in their order. Queries and pipelines differ in
 // how they come by that order: see writeOver and overOperator.
@@ -106,7 +110,8 @@ func (r *running) next() Row {
 	}
 	r.out = append(r.out[:0], row.JSON...)
 	for i := range r.Calls {
-		r.out = appendValue(r.out, r.result(i))
+		v := r.result(i)
+		r.out = appendColumn(r.out, &v)
 	}
 	row.JSON, row.TooLarge = r.out, len(r.out) > rowBytesMax
 	return row
@@ -201,28 +206,43 @@ func (r *running) work() int {
 
 func (t instant) asMicroseconds() Value { return IntValue(t.ms*1000 + int64(t.ns/1000)) }
 
-// writeOver writes the sorted rows of a query's block with the results of its Over.
+// writeOver takes the sorted rows of a query's block, and writes them with the results of its Over. They get back the
+// order in which they were read, by which later blocks break their ties.
 func (r *selectRun) writeOver(rows []rankedRow) error {
 	over := newRunning(r.sql.Program, false)
 	over.rows, over.compare = rows, r.ranked.compare
 	r.groups, r.overCounts = over.groups, over.sql.counts
 	r.ranked.bytesMax = 0
+	results := make([][]byte, r.ranked.group+1)
+	r.sortedBytes += len(results) * int(unsafe.Sizeof(results[0]))
 	for i := range rows {
 		r.sortedBytes += rows[i].size()
 	}
-	for len(over.rows) > 0 && r.out.cutBy == "" {
-		r.sortedBytes -= over.rows[0].size()
+	cutBy := ""
+	for len(over.rows) > 0 && cutBy == "" {
+		size, number := over.rows[0].size(), over.rows[0].keys[len(r.ranked.order)].Int()
 		row := over.next()
 		if len(row.JSON) > r.sql.output.bytesMax {
 			return r.sql.output.errTooLarge()
 		}
-		if err := r.write(row.JSON); err != nil {
-			return err
-		}
+		results[number] = bytes.Clone(row.JSON)
+		r.sortedBytes += len(row.JSON) - size
 		r.work += over.work()
 		if r.work >= checkedWork {
-			r.out.cutBy = cmp.Or(r.out.cutBy, r.checkLimits())
+			cutBy = r.checkLimits()
 		}
 	}
-	return r.overCounts.check()
+	if err := r.overCounts.check(); err != nil {
+		return err
+	}
+	for i := 0; i < len(results) && r.out.cutBy == "" && (cutBy == "" || !r.limits.Whole); i++ {
+		if results[i] != nil {
+			if err := r.write(results[i]); err != nil {
+				return err
+			}
+			r.sortedBytes, results[i] = r.sortedBytes-len(results[i]), nil
+		}
+	}
+	r.out.cutBy = cmp.Or(r.out.cutBy, cutBy)
+	return nil
 }

@@ -122,6 +122,8 @@ type SortKey struct {
 	Expr       *Expr
 	Descending bool
 	NullsFirst bool
+	ByInstant  bool // two spellings of one time tie; in a SELECT's own ORDER BY, they go by their bytes
+	Implied    bool // the statement does not have it, so no value is unusable for it
 	rules      *rules
 	asText     bool // times in text are ranked as other text
 }

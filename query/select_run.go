@@ -113,7 +113,7 @@ func (r *selectRun) groupRow() error {
 
 // showRow is that of any other.
 func (r *selectRun) showRow() error {
-	r.ranked.group++ // for lastFirst
+	r.ranked.group++ // for ties
 	if !r.ranked.admits(r.sql.output) {
 		return nil
 	}
@@ -159,6 +159,8 @@ func (p *Program) newRun(l Limits, tables []*LookupTable, after *rehearsal) *sel
 	}
 	if p.lastFirst {
 		r.ranked.ties = func(a, b int32) int { return cmp.Compare(b, a) }
+	} else if p.Over != nil { // so its rows have their numbers, which writeOver needs
+		r.ranked.ties = cmp.Compare[int32]
 	}
 	r.ranked.bytesMax = 0
 	r.ranked.raise, r.ranked.pause = r.raiseRanked, l.pause

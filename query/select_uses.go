@@ -52,10 +52,10 @@ func (s *selectUses) ranksOf(p *Program, e *Expr) *rankCounts {
 	return c
 }
 
-// ranksOfKey is for the i-th term of an order. It is nil if that has only one type.
+// ranksOfKey is for the i-th term of an order. It is nil if nothing in that can be unusable.
 func (s *selectUses) ranksOfKey(p *Program, order []SortKey, i int) *rankCounts {
 	e := order[i].Expr
-	if e.hasOneType() {
+	if order[i].Implied || e.hasOneType() {
 		return nil
 	}
 	ranks := s.ranksOf(p, e)

@@ -109,6 +109,12 @@ func (r *rules) prefers(sign int, v, w *Value, asText bool) int {
 
 // compare is negative if v comes before w, of which neither is null.
 func (k *SortKey) compare(v, w *Value) int {
+	if k.ByInstant && !k.asText && (v.kind == String || w.kind == String) && !areSpeltAlike(v.text, w.text) {
+		class, s := classify(v)
+		if other, t := classify(w); class == timeClass && other == timeClass {
+			v, w = &s, &t
+		}
+	}
 	if k.Descending {
 		return -k.rules.prefers(1, v, w, k.asText)
 	}

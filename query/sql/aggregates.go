@@ -165,7 +165,8 @@ func (b *binder) addOrder(n *node, s scope, call *query.AggregateCall) {
 		b.fail(n.at, "ORDER BY in a function has more than %d terms", query.GroupsMax)
 	}
 	for _, term := range n.order {
-		key := query.SortKey{Expr: b.expr(term.expr, s), Descending: term.descending, NullsFirst: term.nullsFirst}
+		key := b.keyOfCall(term, s)
+		key.ByInstant = !n.distinct // or nothing would order its two values
 		switch {
 		case n.distinct && b.facts[key.Expr].id != b.facts[value].id:
 			b.fail(term.expr.at, "with DISTINCT, %s can be ordered only by its value", n.name)
@@ -176,7 +177,7 @@ func (b *binder) addOrder(n *node, s scope, call *query.AggregateCall) {
 	}
 	if !n.distinct && n.over == nil { // OVER has put the rows in order already
 		for _, e := range b.naturalOrder(n) {
-			call.Order = append(call.Order, query.SortKey{Expr: e})
+			call.Order = append(call.Order, query.SortKey{Expr: e, Implied: true})
 		}
 	}
 	for _, key := range call.Order {
@@ -187,6 +188,13 @@ func (b *binder) addOrder(n *node, s scope, call *query.AggregateCall) {
 		counts = b.constant(n, query.BoolValue(true))
 	}
 	call.Args = append(call.Args, counts)
+}
+
+// keyOfCall binds a term of ORDER BY in an aggregate or in OVER.
+func (b *binder) keyOfCall(term orderTerm, s scope) query.SortKey {
+	return query.SortKey{
+		Expr: b.expr(term.expr, s), Descending: term.descending, NullsFirst: term.nullsFirst, ByInstant: true,
+	}
 }
 
 func (b *binder) addDistinct(n *node, call *query.AggregateCall) {

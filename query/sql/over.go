@@ -73,8 +73,7 @@ func (b *binder) specification(n *node, spec *overSyntax, s scope) query.Over {
 		order = []orderTerm{{expr: n.withSteps([]step{{name: query.MetaTime}}, nil)}}
 	}
 	for _, term := range order {
-		key := query.SortKey{Expr: b.expr(term.expr, s), Descending: term.descending, NullsFirst: term.nullsFirst}
-		if !isConstant(key.Expr) {
+		if key := b.keyOfCall(term, s); !isConstant(key.Expr) {
 			over.OrderBy = append(over.OrderBy, key)
 		}
 	}
