@@ -75,7 +75,8 @@ func rounder(r rounding) evalFunc {
 	}
 }
 
-// roundDouble scales in binary, as DuckDB does.
+// roundDouble scales first, which mostly rounds a double as it is shown: 6.55 goes up, although its bits are a little
+// less. DuckDB 2 goes by the bits.
 func roundDouble(f float64, places int, r rounding) Value {
 	whole := [...]func(float64) float64{math.Round, math.Trunc, math.Floor, math.Ceil}[r]
 	if places < 0 {

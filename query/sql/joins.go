@@ -197,6 +197,10 @@ func (b *binder) joinInterval(j *query.IntervalJoin, on []*query.Expr) {
 	switch {
 	case best == nil && slices.ContainsFunc(on, hasMonths):
 		b.fail(at, "the interval of a join"+needsFixedLength)
+	case best == nil && b.joinsGroups():
+		b.fail(at, "a join without a time interval is not supported: give both subqueries the same window, and add "+
+			"AND %s = %s to ON. Without windows, write UNION ALL and then GROUP BY the key, or an aggregate with OVER",
+			b.qualified(0, "window_start"), b.qualified(1, "window_start"))
 	case best == nil:
 		b.fail(at, "a join without a time interval is not supported: add AND %s BETWEEN %s - INTERVAL '1 minute' AND "+
 			"%[2]s + INTERVAL '1 minute' to ON, or write JOIN TABLE to look up a compacted topic",
@@ -214,6 +218,14 @@ func (b *binder) joinInterval(j *query.IntervalJoin, on []*query.Expr) {
 			}
 		}
 	}
+}
+
+// joinsGroups reports whether a side is a subquery with groups, whose rows have no time of a message.
+func (b *binder) joinsGroups() bool {
+	isGrouped := func(s *query.Select) bool { return s.Grouped }
+	return slices.ContainsFunc(b.subqueries[:2], func(sub *subquery) bool {
+		return sub != nil && slices.ContainsFunc(sub.plans(), isGrouped)
+	})
 }
 
 func isBoundOfWindows(e *query.Expr) bool {

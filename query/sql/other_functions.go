@@ -154,6 +154,13 @@ func (p *parser) refuseOtherOperator() {
 
 // refuseOtherArguments is for what other engines have after an argument.
 func (p *parser) refuseOtherArguments(function string) {
+	if needsOver(function) {
+		p.refuse(noIgnoreNulls, "IGNORE", "NULLS")
+	}
+	p.refuse(noRespectNulls, "RESPECT", "NULLS")
+	if function == "unnest" && p.sees(":=") {
+		p.fail(p.peek().at, "options of UNNEST are not supported: %s, and item.* for the fields", unnestInFrom)
+	}
 	p.refuse("IGNORE NULLS is not supported: write FILTER (WHERE value IS NOT NULL) after the call", "IGNORE", "NULLS")
 	p.refuse("SEPARATOR is not supported: write string_agg(value, ', ' ORDER BY value)", "SEPARATOR")
 	p.refuse("RETURNING is not supported: write CAST(json_value(json, path) AS type)", "RETURNING")

@@ -46,6 +46,8 @@ func (p *parser) memberName() token {
 	switch t := p.peek(); {
 	case t.kind == numberToken:
 		p.fail(t.at, "write an element as items[1], which is the first, and a member named by digits in quotes")
+	case t.key == "*":
+		p.fail(t.at, ".* can follow only a name: write address.* without parentheses, or name the value in a subquery")
 	case !t.isName():
 		p.fail(t.at, "expected a field's name after the dot")
 	case p.peekAt(1).key == "(":

@@ -1,6 +1,9 @@
 package sql
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // overSyntax is what follows OVER.
 type overSyntax struct {
@@ -43,6 +46,7 @@ func (p *parser) over() *overSyntax {
 	at := p.peek().at
 	if p.peekAt(2).key == "OVER" {
 		p.refuse(noIgnoreNulls, "IGNORE", "NULLS")
+		p.refuse(noRespectNulls, "RESPECT", "NULLS")
 	}
 	if !p.sees("OVER") {
 		return nil
@@ -58,9 +62,16 @@ func (p *parser) over() *overSyntax {
 const noIgnoreNulls = "IGNORE NULLS is not supported: for the last value that is not null, write " +
 	"last(x) FILTER (WHERE x IS NOT NULL) OVER (...)"
 
+const noRespectNulls = "RESPECT NULLS is not supported: leave it out, since that is the default"
+
 func (p *parser) overSpecification(at int) *overSyntax {
 	o := &overSyntax{at: at}
 	p.expect("(")
+	clauses := []string{"PARTITION", "ORDER", "ROWS", "RANGE", "GROUPS"}
+	if t := p.peek(); t.isName() && !slices.Contains(clauses, t.key) && p.peekAt(1).key != "BY" {
+		p.fail(t.at, "a window that builds on another is not supported: write OVER %s without parentheses, or repeat "+
+			"its PARTITION BY here", spell(t.text))
+	}
 	if p.keyword("PARTITION", "BY").given() {
 		p.list(func() { o.partition = append(o.partition, p.expr()) })
 	}
