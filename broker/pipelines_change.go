@@ -143,7 +143,7 @@ func (b *Broker) checkReplacement(
 			"pipeline's pattern matches; no pattern matches a name that ends in .dead")
 	}
 	if plan.Discards(openWindows, old.Text) {
-		return true, nil
+		return true, plan.CheckDiscard()
 	}
 	keeps, err := plan.Keeps(&b.env, before)
 	return !keeps, err

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"slices"
 
 	"ayder/broker/eval"
@@ -54,7 +55,7 @@ func (c *Call) findOutputs(l *Loop, plan *eval.Plan, spec *engine.PipelineSpec) 
 	if err == nil && plan.DeadLetterTopic != "" {
 		spec.DeadLetters, err = c.findOutput(l, plan.DeadLetterTopic, 0)
 	}
-	return err
+	return cmp.Or(err, plan.CheckOutput(l.engine.Topic([]byte(plan.Into))))
 }
 
 // findOutput returns the zero Stream for a topic that is missing and can be created.
@@ -95,9 +96,9 @@ func (c *Call) prepareOutputs(l *Loop, plan *eval.Plan, spec *engine.PipelineSpe
 				outputMembers[i], out.topic)
 		}
 	}
-	for _, out := range own.outputs {
+	for i, out := range own.outputs {
 		if out.stream.Topic == 0 {
-			return l.AutoCreate(&c.Request, []byte(out.topic), 0, nil)
+			return l.autoCreate(&c.Request, plan.OutputSpec(i, l.broker.DefaultSpec(out.topic)), 0, nil)
 		}
 	}
 	return nil

@@ -42,6 +42,7 @@ type aggregation struct {
 	closing paged[int32]
 
 	sessions closedSessions
+	live     *liveRows // nil unless it writes a live table
 
 	queueHead, queueTail int32 // see next; the head is none if it is empty
 	nextID               int32 // the group of the next row, or none
@@ -115,7 +116,7 @@ func (a *aggregation) shownBytes() int { return a.shown + 2*a.cells.textBytes }
 
 func (a *aggregation) footprint() footprint {
 	return a.groups.footprint().plus(a.keys.footprint()).plus(a.cells.footprint()).
-		plus(a.closing.footprint(a.closing.len))
+		plus(a.closing.footprint(a.closing.len)).plus(a.live.footprint(a.cells.count))
 }
 
 // spread bounds the range of a cell: its last window starts less than so many milliseconds after its first.
@@ -271,6 +272,9 @@ func (a *aggregation) newCell(id int32, first, last int64) int32 {
 	g := a.groups.at(id)
 	c := a.cells.insert(&g.root, first, last)
 	a.shown += a.cellShown + int(g.shown)
+	if a.live != nil {
+		a.live.put(c, liveRow{group: id})
+	}
 	if a.continuous && (g.place == none || first < g.start) {
 		a.scheduleAt(id, c)
 	}
@@ -280,10 +284,16 @@ func (a *aggregation) newCell(id int32, first, last int64) int32 {
 func (a *aggregation) dropCell(g *group, c int32) {
 	a.cells.remove(&g.root, c)
 	a.shown -= a.cellShown + int(g.shown)
+	if a.live != nil {
+		a.live.settle(c)
+	}
 }
 
 // accumulate adds values to a cell. What that adds to a saved state is counted only where one is saved.
 func (a *aggregation) accumulate(c int32, values []Value) {
+	if a.live != nil {
+		a.live.touch(c)
+	}
 	s := &a.cells
 	for i := range s.columns {
 		m, col := &a.q.measures[i], &s.columns[i]
@@ -431,6 +441,9 @@ func (a *aggregation) emptied() *aggregation {
 	b.textMax = a.textMax
 	b.horizon, b.arrivals = a.horizon, a.arrivals
 	b.sessions = a.sessions
+	if l := a.live; l != nil {
+		b.live = &liveRows{serial: l.serial, types: l.types}
+	}
 	return b
 }
 
@@ -462,7 +475,13 @@ func (a *aggregation) shrunk() *aggregation {
 			for i, col := range b.cells.collectors {
 				col.take(to, a.cells.collectors[i], c)
 			}
+			if a.live != nil {
+				b.live.restore(to, a.live.rows.at(c).digest, a.live.rows.at(c).serial)
+			}
 		}
+	}
+	if b.live != nil {
+		b.live.sortChanges()
 	}
 	return b
 }

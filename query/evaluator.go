@@ -51,7 +51,7 @@ func newSelectEvaluator(p *Program, tables []*LookupTable, counts *selectCounts,
 	if row.reader != nil {
 		e.decoder = row.reader.decoder
 	}
-	windowed := !p.query.window.none()
+	windowed := p.Window != nil
 	e.stages = row.stagesBefore(&timeStage{evaluator: e, reads: windowed, needs: windowed, next: last})
 	return e
 }

@@ -27,6 +27,8 @@ type queryOperator struct {
 	emit     func(Row)    // of the Push at hand
 	passPair func() error // gives a row of the join in front of it; may be nil
 
+	totalTimes func() (atMs, passedMs int64) // nil unless it writes a live table without a window
+
 	counted FieldCounts
 	watch   *InputWatch // in the JSON form; may be nil
 	dropped drop
@@ -123,6 +125,9 @@ func (o *queryOperator) Adopt(old Operator) {
 		o.groups = from.groups
 		o.groups.q = o.q
 		*o.q.rules = *from.q.rules
+		if o.groups.live != nil {
+			o.groups.touchAll()
+		}
 	}
 }
 
@@ -270,6 +275,9 @@ func (o *queryOperator) takeRow() error {
 	switch {
 	case o.groups == nil:
 		return o.pass(o.message, o.emit)
+	case o.totalTimes != nil:
+		atMs, passedMs := o.totalTimes()
+		o.groups.addToTotal(o.values, atMs, passedMs)
 	case o.closed != nil && o.closed.leaders.exclude(o.groups, o.values, o.time.ms):
 	case o.groups.add(o.values, o.time.ms):
 		o.dropped.late = true
@@ -369,7 +377,7 @@ func (o *queryOperator) rowOf(g *group) Row {
 // Upgrade implements Windowed.
 func (o *queryOperator) Upgrade() bool {
 	if o.groups != nil {
-		o.groups.sessions.guarded = o.q.window.sessions()
+		o.groups.sessions.guarded = o.q.window.sessions() && o.groups.live == nil
 	}
 	if o.closed != nil && o.q.rules.former() { // they are in another order
 		o.closed.leaders = newLeaders(o.sql.Program)

@@ -51,6 +51,9 @@ func (a *aggregation) appendCell(b []byte, c int32) []byte {
 			b = binary.AppendUvarint(b, sum.arrival)
 		}
 	}
+	if a.live != nil {
+		b = a.live.appendRow(b, c)
+	}
 	return b
 }
 
@@ -131,6 +134,9 @@ func (o *queryOperator) readCell(r *codec.Reader, id int32, hasArrivals bool) {
 		}
 		a.cells.store(c, i, &sum)
 	}
+	if a.live != nil {
+		a.live.readRow(r, c)
+	}
 }
 
 // canHave reports whether a group can get such a cell: aligned, not twice, sessions by rising start and a gap apart.
@@ -138,6 +144,8 @@ func (a *aggregation) canHave(id int32, first, last int64) bool {
 	switch w := &a.q.window; {
 	case last > timeMsMax:
 		return false
+	case w.sessions() && a.live != nil:
+		return a.groups.at(id).root == none
 	case w.sessions():
 		return a.sessionAfter(id, first) == none
 	default:
@@ -197,6 +205,9 @@ func (o *queryOperator) appendHead(b []byte) []byte {
 		b = binary.AppendVarint(b, a.horizon)
 		b = binary.AppendUvarint(b, a.arrivals)
 		b = binary.AppendUvarint(b, uint64(a.cells.count))
+		if a.live != nil {
+			b = a.live.appendHead(b)
+		}
 	}
 	if guarded {
 		b = binary.AppendUvarint(b, uint64(len(o.groups.sessions.remembered())))
@@ -229,6 +240,9 @@ func (o *queryOperator) Load(piece []byte) (last bool, err error) {
 	if !r.Done() {
 		return false, errState
 	}
+	if o.groups != nil && o.groups.live != nil && !o.isLoading() {
+		o.groups.live.sortChanges()
+	}
 	return !o.isLoading(), nil
 }
 
@@ -248,6 +262,9 @@ func (o *queryOperator) readHead(r *codec.Reader) {
 		a.arrivals = r.Uvarint()
 		o.unloaded = r.Uvarint()
 		r.Require(a.horizon <= timeMsMax)
+		if a.live != nil {
+			a.live.readHead(r)
+		}
 	}
 	if o.groups != nil && o.groups.sessions.guarded && !r.Failed() {
 		o.unloadedSessions = r.Uvarint()
@@ -268,6 +285,7 @@ func (o *queryOperator) StateBytes() int {
 		closed := len(a.sessions.remembered())
 		n += uvarintBytes(uint64(closed)) + closed*closedSessionBytes
 	}
+	n += a.live.savedBytes(a.cells.count)
 	n += a.keys.used + a.keys.used/127 // a long key's length takes more than the byte that each cell has for it
 	return n + int(a.cells.count)*(1+a.cells.emptySavedBytes()) + a.cells.savedBytes + a.cells.collected().saved
 }

@@ -36,6 +36,8 @@ type Select struct {
 	// Of a pipeline's outermost block.
 	AllowedLatenessMs int64
 	TimeOptions       TimeOptions
+	Live              bool  // it is Grouped, and its rows are written whenever they change: see live.go
+	ExpiryMs          int64 // of event time without a row, after which it forgets a group that has no Window; 0: never
 
 	ZoneRules []string // of the statement's time zones, sorted; a replay by other rules could repeat or miss rows
 }
@@ -163,7 +165,9 @@ func (s *Select) Tables() []*Table {
 }
 
 // Remembers reports whether a pipeline of the statement has a state.
-func (s *Select) Remembers() bool { return slices.ContainsFunc(s.Blocks(), (*Select).isTimed) }
+func (s *Select) Remembers() bool {
+	return s.Live || slices.ContainsFunc(s.Blocks(), (*Select).isTimed)
+}
 
 // isTimed reports whether the block itself goes by event time.
 func (s *Select) isTimed() bool { return s.Window != nil || s.Join != nil || s.Over != nil }
@@ -176,7 +180,7 @@ func (s *Select) HasWindows() bool {
 // HasKeys reports whether a row of a pipeline can have a key.
 func (s *Select) HasKeys() bool {
 	switch {
-	case s.column(MetaKey) != nil:
+	case s.Live, s.column(MetaKey) != nil:
 		return true
 	case s.Grouped:
 		return len(s.Groups) > 0

@@ -304,7 +304,7 @@ func (p *Program) windowsMeaning() meaning {
 	for _, a := range p.Aggregates {
 		calls = append(calls, a.meaning())
 	}
-	return meaning{
+	m := meaning{
 		{"whether it aggregates, or is written in SQL", "SQL windows"},
 		{"the window's type or length", p.query.window.meaning() + strings.Join(p.ZoneRules, " ")},
 		{"the window's time", p.WindowTime.Canonical()},
@@ -312,6 +312,11 @@ func (p *Program) windowsMeaning() meaning {
 		{"the aggregates or their order", fmt.Sprintf("%q", calls)},
 		{"ORDER BY or LIMIT, by which it has dropped rows already", newLeaders(p).meaning()},
 	}
+	if p.Live {
+		m[0].value, m[1].name = "live table", "the window or group_expiry"
+		m = append(m, setting{"the keys of the rows", p.keysMeaning()})
+	}
+	return m
 }
 
 // joinMeaning leaves out the type of the join, and its other conditions.

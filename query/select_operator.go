@@ -6,9 +6,9 @@ import (
 )
 
 // Operator makes the statement run continuously, with the tables of NewTables. The error is a *RequestError or an
-// *ExprError: rows would have to be updated later.
+// *ExprError: rows would have to be taken back.
 func (p *Program) Operator(tables []*LookupTable) (Operator, error) {
-	if len(p.blocks()) > 1 || p.Unnests != nil {
+	if len(p.blocks()) > 1 || p.Unnests != nil || p.Live {
 		o, err := newTreeOperator(p, tables)
 		if err != nil {
 			return nil, err
@@ -38,6 +38,9 @@ func (p *Program) blockOperator(tables []*LookupTable) Operator {
 		o.closed = newClosedRows(p, counts)
 		counts.countMisranksByGroup(p)
 	}
+	if p.Live {
+		o.beginTable(p)
+	}
 	if p.join != nil {
 		o.started, o.newest = true, -timeMsMax // a state with cells must have a time
 		return newSelectJoinOperator(p, o)
@@ -49,8 +52,8 @@ func (p *Program) checkContinuous() error {
 	if p.Over != nil {
 		return nil
 	}
-	if p.Grouped && p.Window == nil {
-		return badQuery("GROUP BY", "needs TUMBLE, HOP or SESSION in a pipeline, which writes one row for each window")
+	if p.Grouped && p.Window == nil && !p.Live {
+		return badQuery("GROUP BY", "needs a window, unless it is in a pipeline's outermost SELECT")
 	}
 	if err := p.checkPerWindow(); err != nil || p.Window == nil {
 		return err
@@ -111,6 +114,10 @@ func (o *queryOperator) closeSelect() error {
 	a, c := o.groups, o.closed
 	o.worked = true
 	defer c.row.counts.restartRanks()
+	if a.live != nil {
+		o.closeLive()
+		return nil
+	}
 	if !c.row.ranksRows() {
 		if c.row.read(a) {
 			c.single[0].Row = o.render(c.row.projection, o.rowOfNext())

@@ -9,8 +9,9 @@ import (
 	"slices"
 )
 
-// treeOperator is a continuous statement of several blocks, or with UNNEST. Each block has an operator, whose rows are
-// the messages of the next. None of those moves its own time: the tree does, by one watermark (tree_time.go).
+// treeOperator is a continuous statement of several blocks, with UNNEST, or of a live table. Each block has an operator,
+// whose rows are the messages of the next. None of those moves its own time: the tree does, by one watermark
+// (tree_time.go).
 //
 // The rows of the outermost block go through a queue. The blocks pause when that has one, so rows are pending exactly
 // if it is not empty, and a replay that pauses after as many rows is in the same state.
@@ -19,7 +20,9 @@ type treeOperator struct {
 	program *Program
 	blocks  []*block // each after those that it reads
 	timed   []*block // those of them that have windows
+	saved   []*block // those, and that of a live table
 	streams []treeStream
+	table   *queryOperator // nil unless it writes a live table
 
 	watermark int64 // math.MinInt64: none
 	behind    bool  // some blocks may not have been told of it
@@ -49,7 +52,7 @@ type rowAtHand struct {
 type block struct {
 	*Program
 	op      Operator
-	windows Windowed // nil if op has no state
+	windows Windowed // nil if event time does not matter to op
 	delays  []delays // by table in From, if it has
 	inputs  []*block
 	next    *block // nil for the outermost
@@ -78,7 +81,10 @@ func newTreeOperator(p *Program, tables []*LookupTable) (*treeOperator, error) {
 		return nil, err
 	}
 	o := &treeOperator{timing: t, program: p, streams: make([]treeStream, len(t.clocks)), watermark: math.MinInt64}
-	o.add(p, tables)
+	o.eventMs = math.MinInt64
+	if root := o.add(p, tables); p.Live {
+		o.findTable(root)
+	}
 	return o, nil
 }
 
@@ -100,10 +106,13 @@ func (o *treeOperator) add(p *Program, tables []*LookupTable) *block {
 	} else {
 		b.op = p.withoutLateness().blockOperator(p.ownTables(tables))
 	}
-	if b.windows = AsWindowed(b.op); b.windows != nil {
-		b.windows.Upgrade()
+	if w := AsWindowed(b.op); w != nil {
+		w.Upgrade()
 		b.op.(Flusher).PauseWhen(o.Pending)
-		o.timed = append(o.timed, b)
+		o.saved = append(o.saved, b)
+		if b.delays != nil {
+			b.windows, o.timed = w, append(o.timed, b)
+		}
 	}
 	o.blocks = append(o.blocks, b)
 	return b

@@ -10,17 +10,17 @@ import (
 
 // meaning is what the blocks do not know: which topics and blocks each of them reads.
 func (o *treeOperator) meaning() meaning {
-	if o.timed == nil {
+	if o.saved == nil {
 		return meaning{{"whether it aggregates", "matches"}}
 	}
 	var shape []int
-	for _, b := range o.timed {
+	for _, b := range o.saved {
 		for _, delays := range b.delays {
 			shape = append(shape, len(delays))
 		}
 	}
 	var blocks []uint64
-	for _, b := range o.timed {
+	for _, b := range o.saved {
 		blocks = append(blocks, meaningOf(b.op).fingerprint())
 	}
 	return meaning{
@@ -33,12 +33,12 @@ func (o *treeOperator) meaning() meaning {
 
 // CanAdopt implements Operator.
 func (o *treeOperator) CanAdopt(old Operator) error {
-	if AsWindowed(old) == nil {
+	if AsWindowed(old) == nil && AsUpdater(old) == nil {
 		return nil
 	}
-	if from, ok := old.(*treeOperator); ok && len(from.timed) == len(o.timed) {
-		for i, b := range o.timed { // they know best what differs
-			if err := b.op.CanAdopt(from.timed[i].op); err != nil {
+	if from, ok := old.(*treeOperator); ok && len(from.saved) == len(o.saved) {
+		for i, b := range o.saved { // they know best what differs
+			if err := b.op.CanAdopt(from.saved[i].op); err != nil {
 				return err
 			}
 		}
@@ -48,7 +48,7 @@ func (o *treeOperator) CanAdopt(old Operator) error {
 
 // Adopt implements Operator.
 func (o *treeOperator) Adopt(old Operator) {
-	if AsWindowed(old) == nil {
+	if AsWindowed(old) == nil && AsUpdater(old) == nil {
 		return
 	}
 	from := old.(*treeOperator)
@@ -56,8 +56,8 @@ func (o *treeOperator) Adopt(old Operator) {
 		o.streams[i].latestMs = from.streams[i].latestMs
 	}
 	o.watermark, o.behind = from.watermark, from.watermark != math.MinInt64
-	for i, b := range o.timed {
-		b.op.Adopt(from.timed[i].op)
+	for i, b := range o.saved {
+		b.op.Adopt(from.saved[i].op)
 	}
 }
 
@@ -73,7 +73,7 @@ func (o *treeOperator) Save() func([]byte, int) ([]byte, bool) {
 		}
 		return b, true
 	}}
-	for _, b := range o.timed {
+	for _, b := range o.saved {
 		parts = append(parts, b.op.Save())
 	}
 	return inTurn(parts)
@@ -84,12 +84,12 @@ func (o *treeOperator) Load(piece []byte) (last bool, err error) {
 	if o.loading == 0 {
 		last, err = true, o.loadHead(piece)
 	} else {
-		last, err = o.timed[o.loading-1].op.Load(piece)
+		last, err = o.saved[o.loading-1].op.Load(piece)
 	}
 	if last {
 		o.loading++
 	}
-	return err == nil && o.loading > len(o.timed), err
+	return err == nil && o.loading > len(o.saved), err
 }
 
 func (o *treeOperator) loadHead(piece []byte) error {
@@ -111,7 +111,7 @@ func (o *treeOperator) loadHead(piece []byte) error {
 
 // StateBytes implements Operator.
 func (o *treeOperator) StateBytes() int {
-	return savedStartBytes + (1+len(o.streams))*binary.MaxVarintLen64 + sumOver(o.timed, Operator.StateBytes)
+	return savedStartBytes + (1+len(o.streams))*binary.MaxVarintLen64 + sumOver(o.saved, Operator.StateBytes)
 }
 
 // MemoryBytes implements Operator.

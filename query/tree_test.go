@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -99,12 +100,15 @@ type piped struct {
 	steps     int
 
 	rows          []string
+	table         map[string]string // by key
+	updateEvery   int               // messages, if it writes a live table
 	late, skipped int
 	paused        bool
 }
 
 func (all topics) pipe(t *testing.T, options, statement string) (*piped, error) {
 	p := &piped{t: t, all: all, statement: "CREATE PIPELINE p INTO out " + options + " AS " + statement}
+	p.table, p.updateEvery = map[string]string{}, 2
 	var err error
 	p.op, err = p.fresh()
 	return p, err
@@ -133,8 +137,10 @@ func (p *piped) emit(row query.Row) {
 		p.skipped++
 	case row.Tombstone:
 		p.rows = append(p.rows, "delete "+string(row.Key))
+		delete(p.table, string(row.Key))
 	default:
 		p.rows = append(p.rows, string(row.JSON))
+		p.table[string(row.Key)] = string(row.JSON)
 	}
 }
 
@@ -162,6 +168,15 @@ func (p *piped) push(source int, m *query.Message) {
 	}
 	p.flush()
 	p.restart()
+	if p.steps%p.updateEvery == 0 {
+		p.update()
+	}
+}
+
+func (p *piped) update() {
+	for u := query.AsUpdater(p.op); u != nil && u.Changed(); p.paused = false {
+		u.UpdateNext(p.emit)
+	}
 }
 
 func (p *piped) restart() {
@@ -217,6 +232,7 @@ func (p *piped) feed() {
 		p.push(m.source, &m.Message)
 	}
 	p.drain(len(program.Streams()))
+	p.update()
 }
 
 func (p *piped) drain(sources int) {
@@ -253,6 +269,9 @@ func outcomeOfBlocks(t *testing.T, statement string) (lines []string) {
 		return slices.Concat(rows, lines, []string{"no pipeline: " + text})
 	}
 	p.feed()
+	if query.AsUpdater(p.op) != nil {
+		p.rows = slices.Collect(maps.Values(p.table))
+	}
 	if !slices.Equal(slices.Sorted(slices.Values(rows)), slices.Sorted(slices.Values(p.rows))) || p.late > 0 {
 		t.Errorf("%s\nthe query gives %q\nthe pipeline    %q, and %d are late", statement, rows, p.rows, p.late)
 	}

@@ -89,6 +89,7 @@ func timingOf(root *Program) (*timing, error) {
 		t.fail(&Expr{At: root.Streams()[untimed].At}, "in a pipeline, all branches of UNION ALL must go by event time "+
 			"if one does, since a statement has one watermark: write two pipelines into the same topic")
 	}
+	t.ofExpiry(root)
 	return t, t.err
 }
 

@@ -9,6 +9,7 @@
 //	save      the longest produce while such a state is saved, and for as long without a save
 //	dedupe    the memory for ten million ids in a server of 1 GiB, and the seconds until it reads again after kill -9
 //	quiet     how long after a window's end its row comes, if no message follows
+//	totals    how long until a live table shows a change, and how many rows it gets for 100,000 messages a second
 //	idle      the server's share of a core with a thousand idle pipelines
 //	topics    the server's processor time for a message, over ten thousand topics and in one
 //
@@ -39,6 +40,7 @@ var parts = []part{
 	{"save", func(c *config) error { return c.eachLargeState(1, c.save) }},
 	{"dedupe", (*config).duplicates},
 	{"quiet", (*config).quiet},
+	{"totals", (*config).totals},
 	{"idle", (*config).idle},
 	{"topics", (*config).topics},
 }
@@ -106,7 +108,7 @@ func choose(names []string) (chosen []part, _ error) {
 	for _, name := range names {
 		i := slices.IndexFunc(parts, func(p part) bool { return p.name == name })
 		if i < 0 {
-			return nil, fmt.Errorf("%q is none of crash, failover, save, dedupe, quiet, idle and topics", name)
+			return nil, fmt.Errorf("%q is none of crash, failover, save, dedupe, quiet, totals, idle and topics", name)
 		}
 		chosen = append(chosen, parts[i])
 	}

@@ -112,6 +112,7 @@ const (
 const (
 	pipeVisiblePollInterval = 2 * time.Millisecond  // between checks of whether older batches have become visible
 	pipeClockCheckMin       = 50 * time.Millisecond // between steps that only the clock causes
+	pipeUpdateEvery         = 50 * time.Millisecond // between two writes of a live table's changes
 	pipeClockCheckMsMax     = 30e3                  // between looks at the clock, which may be set
 
 	pipeSilenceMs  = 2000 // that a partition is waited for, after its last message and after the one that waits

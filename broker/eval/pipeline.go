@@ -17,7 +17,7 @@ import (
 // It first recovers the state (pipeline_recover.go). Each step then looks for new messages (pipeline_inputs.go), takes
 // them in order (pipeline_order.go) or lets time pass (pipeline_time.go), and notes what it did (pipeline_journal.go).
 // Before it takes any, it brings the tables of its lookups up to date (pipeline_tables.go), and looks through the rows
-// of other pipelines (pipeline_chain.go).
+// of other pipelines (pipeline_chain.go). The changes of a live table are written in their own time (pipeline_live.go).
 type Executor struct {
 	// MayRun is asked after each look for new messages, so none that came after a revocation is read. It may be nil.
 	MayRun func(*engine.Pipeline) bool
@@ -50,6 +50,7 @@ type Executor struct {
 	schemaView
 	resting      bool  // it has not looked for new messages, because of scanAfter
 	retryAt      int64 // when to try again without new messages; 0: there is no need
+	updateAfter  int64 // the earliest time to write a live table's changes
 	waitsFor     timeWait
 	usedBytes    int   // of the messages read, the rows made and the state freed since the last release
 	releaseAfter int64 // the earliest time for the next
@@ -82,6 +83,7 @@ type definition struct {
 	windows     query.Windowed // nil: event time does not matter
 	flusher     query.Flusher  // of a query
 	metered     query.Metered  // of a statement
+	updater     query.Updater  // of a live table
 	tables      []pipeTable
 	times       query.TimeOptions
 	schemaBytes int
@@ -91,6 +93,9 @@ type definition struct {
 	sql         bool
 	keysByValue bool // see query.Program.KeysByValue
 }
+
+// mapsMessages reports whether each row is made of the message at hand alone.
+func (d *definition) mapsMessages() bool { return d.windows == nil && d.updater == nil }
 
 // Failure is why a pipeline cannot go on, whoever runs it.
 type Failure struct {
@@ -250,6 +255,7 @@ func (r *Executor) compile(revision uint32, text []byte) (d definition, _ error)
 	}
 	d.schemaBytes = d.op.SchemaBytes()
 	d.flusher, _ = d.op.(query.Flusher)
+	d.updater = query.AsUpdater(d.op)
 	return d, nil
 }
 

@@ -68,6 +68,7 @@ func TestAPipelineHasNewSQLOnlyOnceEveryNodeKnowsIt(t *testing.T) {
 		"SELECT a.* FROM l":                                     true,
 		"SELECT a[b] FROM l":                                    true,
 		"SELECT header('a') FROM l":                             true,
+		"SELECT count(*) FROM l":                                true,
 		"SELECT [a] FROM l":                                     true,
 	} {
 		_, err := NewPlan(&f.env, Definition{Into: "out", SQL: text}, nil)

@@ -334,6 +334,9 @@ func (r *Executor) frontier() *Frontier {
 			r.env.Chains.await(w, r.pipe.ID(), asked)
 		}
 	}
+	if r.updater != nil {
+		return r.tableFrontier()
+	}
 	if r.windows == nil {
 		return r.passedFrontier()
 	}

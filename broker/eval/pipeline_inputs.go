@@ -227,7 +227,7 @@ func savedAt(g *engine.PipelineProgress, source uint8, topic, partition uint32, 
 }
 
 func (r *Executor) wantsHeaders() bool {
-	return r.headers || r.windows == nil || r.pipe.Spec().DeadLetters.Topic != 0
+	return r.headers || r.mapsMessages() || r.pipe.Spec().DeadLetters.Topic != 0
 }
 
 // readTo notes that c's messages before an offset were taken, or are gone.

@@ -34,6 +34,7 @@ const (
 	actionSkip                         // the same, but they are passed over
 	actionAdvance                      // of a source: its time moves on without a message
 	actionRewind                       // of a source: its time is taken back
+	actionUpdate                       // so many changes of a live table are written
 
 	actionBits = 3
 )
@@ -85,6 +86,12 @@ func (e *journalEntry) time(a journalAction, source int, ms int64) {
 	e.endRun()
 	e.add(a, source)
 	e.actions = binary.AppendVarint(e.actions, ms)
+	e.count++
+}
+
+func (e *journalEntry) update(changes int) {
+	e.endRun()
+	e.add(actionUpdate, changes)
 	e.count++
 }
 
@@ -161,6 +168,8 @@ func (r *Executor) replayAction(d *codec.Reader) error {
 		return r.replayAdvance(int(of), d.Varint())
 	case a == actionRewind && isSource && r.windows != nil:
 		r.windows.Rewind(int(of), d.Varint())
+	case a == actionUpdate && r.updater != nil:
+		return r.replayUpdate(of)
 	default:
 		d.Fail()
 	}

@@ -26,7 +26,9 @@ var (
 
 // takeRow adds a row to the step, unless it was written before or cannot be.
 func (r *Executor) takeRow(row query.Row) {
-	if row.Tombstone && !r.passesTombstones() {
+	if r.updater != nil {
+		row.TimeMs = r.clockMs
+	} else if row.Tombstone && !r.passesTombstones() {
 		return
 	}
 	r.emitted++
@@ -37,7 +39,7 @@ func (r *Executor) takeRow(row query.Row) {
 		r.recovery.rowsLeft--
 	}
 	size := len(row.Key) + len(row.JSON) + record.RecordHeaderBytes
-	for i := 0; r.windows == nil && i < len(r.message.Headers); i++ {
+	for i := 0; r.mapsMessages() && i < len(r.message.Headers); i++ {
 		size += record.HeaderPrefixBytes + len(r.message.Headers[i].Name) + len(r.message.Headers[i].Value)
 	}
 	hasKey := row.Key != nil && len(row.Key) <= record.KeyBytesMax
@@ -78,7 +80,7 @@ func (r *Executor) keepRow(row *query.Row, hasKey bool) {
 		r.arena = append(r.arena, row.Key...)
 	}
 	at.headers = len(r.arena)
-	for i := 0; r.windows == nil && i < len(r.message.Headers); i++ {
+	for i := 0; r.mapsMessages() && i < len(r.message.Headers); i++ {
 		if h := &r.message.Headers[i]; !describesBytes(h) {
 			r.arena = record.AppendHeader(r.arena, h.Name, h.Value)
 		}

@@ -108,7 +108,7 @@ func (r *Executor) preparing() bool { return r.previewing || r.loading }
 
 // mustLeave returns why the pipeline cannot stay in memory, or nil.
 func (r *Executor) mustLeave() error {
-	if r.pipe.Spec().Paused && !r.overdue() { // it may be replaced while it is paused
+	if r.pipe.Spec().Paused && !r.overdue() && !r.changed() { // it may be replaced while it is paused
 		return ErrPaused
 	}
 	if r.MayRun != nil && !r.MayRun(r.pipe) {
@@ -130,6 +130,10 @@ func (r *Executor) read() error {
 	if r.overdue() {
 		return r.logAdvance(0, r.latest(0))
 	}
+	if r.update() {
+		return nil
+	}
+	defer r.update()
 	if err := r.queueUnread(); err != nil {
 		return err
 	}

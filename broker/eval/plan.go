@@ -227,6 +227,8 @@ func (p *Plan) CanContinue(old *Plan) error {
 		return problem.PipelineConflict.With(stays, "the input")
 	case !slices.EqualFunc(p.Sources(), old.Sources(), keepsStart):
 		return problem.PipelineConflict.With(stays, "where reading starts")
+	case p.Live() != old.Live():
+		return problem.PipelineConflict.With(stays, "whether it updates a table")
 	}
 	return nil
 }
@@ -257,6 +259,9 @@ func (p *Plan) Keeps(env *Env, old *Plan) (bool, error) {
 	if err == nil {
 		if err = op.CanAdopt(before); err == nil {
 			return true, nil
+		}
+		if p.Live() {
+			return false, errTableStays(err)
 		}
 		now, was := query.AsWindowed(op), query.AsWindowed(before)
 		if env.Upgraded() && now != nil && was != nil && now.Timing() == was.Timing() {

@@ -44,6 +44,7 @@ type binder struct {
 	tables     []query.Table
 	subqueries []*subquery // by table; nil for other tables
 	conditions conditions
+	outermost  bool
 
 	outputs    []output
 	aliases    map[string][]int // by a name in lower case: the items that have it as their alias
@@ -111,7 +112,9 @@ func (b *statementBinder) statement(s *statementSyntax) *Statement {
 	}
 	if s.query != nil {
 		b.inPipeline = s.kind == CreatePipeline
-		root := b.bindBlock(s.query)
+		root := b.newBlock(s.query)
+		root.outermost = true
+		root = root.bind()
 		b.inTurn(root.showOutputs, func() { root.pipeline(s, st) }, func() { root.finishTables(nil) },
 			func() { b.failIf(0, root.plan.CheckZones()) })
 		st.Select = root.plan

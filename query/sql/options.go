@@ -92,12 +92,13 @@ func (b *binder) pipeline(s *statementSyntax, st *Statement) {
 	plan := b.plan
 	plan.TimeOptions.ShiftMs = b.shiftMs
 	eventTime := func(o option, leastMs int64) int64 {
-		if !b.timed {
-			b.fail(o.at, "%s applies only to a pipeline with a window, a join within a time interval, or OVER", o.text)
+		if !b.timed && indexOfOption(s.options, "group_expiry") < 0 {
+			b.fail(o.at, "%s applies only to a pipeline with a window, a join within a time interval, OVER or "+
+				"group_expiry", o.text)
 		}
 		return b.durationMs(o.value, o.text, leastMs)
 	}
-	b.setOptions(s.options, map[string]func(option){
+	b.setOptions(s.options, b.withLiveOptions(map[string]func(option){
 		"allowed_lateness":  func(o option) { plan.AllowedLatenessMs = eventTime(o, 0) },
 		"idle_timeout":      func(o option) { plan.TimeOptions.IdleTimeoutMs = new(eventTime(o, 1)) },
 		"max_ahead":         func(o option) { plan.TimeOptions.MaxAheadMs = new(eventTime(o, 0)) },
@@ -107,7 +108,7 @@ func (b *binder) pipeline(s *statementSyntax, st *Statement) {
 		"state_expiry": func(o option) {
 			b.expiryMs = b.durationMs(o.value, o.text, 1)
 			if b.allOvers == 0 {
-				b.fail(o.at, "state_expiry applies only to a pipeline with OVER")
+				b.fail(o.at, "state_expiry applies only to a pipeline with OVER; the groups of a table have group_expiry")
 			}
 		},
 		"open_windows": func(o option) {
@@ -116,7 +117,8 @@ func (b *binder) pipeline(s *statementSyntax, st *Statement) {
 				b.fail(o.at, "open_windows applies only to CREATE OR REPLACE PIPELINE")
 			}
 		},
-	})
+	}))
+	b.checkLive(s.options)
 }
 
 // shiftMs is the interval that a time adds to another, as for the days of a time zone. e may be nil.
@@ -130,7 +132,7 @@ func shiftMs(e *query.Expr) int64 {
 	return 0
 }
 
-// checkContinuous refuses a block of a pipeline whose rows would have to be changed after they are written.
+// checkContinuous refuses a block of a pipeline whose rows would have to be taken back.
 func (b *binder) checkContinuous() {
 	if !b.inPipeline || b.err != nil {
 		return
@@ -139,20 +141,13 @@ func (b *binder) checkContinuous() {
 	plan.PerWindow = plan.Window != nil
 	b.timed = b.timed || plan.Window != nil || plan.Join != nil || b.base != nil
 	b.shiftMs = max(b.shiftMs, shiftMs(plan.WindowTime))
-	what, at := "", 0
-	switch {
-	case s.distinct.given():
-		what, at = "DISTINCT", s.distinct.at
-	case s.orderBy.given():
-		what, at = "ORDER BY", s.orderBy.at
-	case plan.Limit >= 0:
-		what, at = "LIMIT", s.limit.at
-	case plan.Offset > 0:
-		what, at = "OFFSET", s.offset.at
-	}
-	switch {
-	case plan.Window == nil && plan.Grouped && !s.distinct.given():
-		b.fail(b.groupingAt(), "updating results are not supported: to aggregate in a pipeline, "+addWindow)
+	updates := plan.Window == nil && plan.Grouped && !s.distinct.given()
+	switch what, at := b.ranking(); {
+	case updates && b.outermost:
+		plan.Live = true
+	case updates:
+		b.fail(b.groupingAt(), "retractions are not supported, and a subquery, UNION ALL or OVER would need them to read "+
+			"groups that change: aggregate in the outermost SELECT, or "+addWindow)
 	case plan.Window == nil && s.distinct.given():
 		b.fail(at, "in a pipeline, DISTINCT applies to each window, since its input has no end: "+addWindow+
 			". To drop duplicates as they come, write QUALIFY row_number() OVER (PARTITION BY key ORDER BY _time) = 1")
@@ -169,6 +164,21 @@ func (b *binder) checkContinuous() {
 	case plan.Join == nil && b.facts[plan.WindowTime].tables&((1<<len(plan.Lookups)-1)<<1) != 0:
 		b.fail(plan.WindowTime.At, "in a pipeline, the time of a window cannot come from JOIN TABLE")
 	}
+}
+
+// ranking names the first clause by which a row depends on others, or is "".
+func (b *binder) ranking() (what string, at int) {
+	switch s := b.syntax; {
+	case s.distinct.given():
+		return "DISTINCT", s.distinct.at
+	case s.orderBy.given():
+		return "ORDER BY", s.orderBy.at
+	case b.plan.Limit >= 0:
+		return "LIMIT", s.limit.at
+	case b.plan.Offset > 0:
+		return "OFFSET", s.offset.at
+	}
+	return "", 0
 }
 
 // groupingAt is the place of what makes the rows groups.

@@ -198,6 +198,7 @@ func (b *binder) splitOver() *binder {
 	order := b.plan.Order
 	b.plan.Order = nil
 	b.syntax.distinct, b.syntax.orderBy = token{}, token{}
+	b.outermost = false
 	b.finishGrouping()
 	b.checkContinuous()
 
