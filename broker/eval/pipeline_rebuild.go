@@ -208,12 +208,12 @@ func (r *Executor) rebuildSome() error {
 		r.waitsFor = timeWait{kind: waitRebuild}
 	}()
 	if r.pending() {
-		return r.flush()
+		return r.flushWithTables()
 	}
 	if ready, err := r.prepare(); !ready {
 		return err
 	}
-	if err := r.readWithTables(); err != nil {
+	if err := r.withTables(r.read); err != nil {
 		return err
 	}
 	if err := r.noteDeleted(); err != nil || r.entry.count > 0 {

@@ -23,6 +23,7 @@ type draft struct {
 	arena        []byte // of the rows
 	rows         []pipeRow
 	emitted      int         // rows, with those that were dropped
+	flushed      bool        // it has taken rows that were pending
 	withheld     uint64      // rows that may have been parts
 	needsKeys    bool        // the output is compacted
 	deletes      *bool       // see passesTombstones; nil until it is needed
@@ -62,7 +63,12 @@ func (r *Executor) frameBytes() int {
 
 // next makes a step, or returns nil if there is nothing to do now.
 func (r *Executor) next() (*Step, error) {
-	if r.saving != nil || r.pending() || r.found != nil {
+	if r.pending() && r.found == nil {
+		if err := r.flushWithTables(); err != nil || !r.flushed {
+			return nil, err
+		}
+	}
+	if r.saving != nil || r.flushed || r.found != nil {
 		return r.finish()
 	}
 	if !r.preparing() {
@@ -89,7 +95,7 @@ func (r *Executor) next() (*Step, error) {
 	if ready, err := r.prepare(); !ready {
 		return nil, err
 	}
-	if err := r.readWithTables(); err != nil {
+	if err := r.withTables(r.read); err != nil {
 		return nil, err
 	}
 	return r.finish()
@@ -288,7 +294,7 @@ func (r *Executor) noteSkipped(c *pipeCursor, why error) {
 
 // flush adds pending rows.
 func (r *Executor) flush() error {
-	r.rowBytesLeft = math.MaxInt
+	r.rowBytesLeft, r.flushed = math.MaxInt, true
 	if err := r.flusher.Flush(r.emit); err != nil {
 		return failPipe("%v", err)
 	}
@@ -304,12 +310,7 @@ func (r *Executor) finish() (s *Step, err error) {
 	s.Pipeline, s.Number = r.pipe.ID(), r.steps
 	s.Schemas = r.schemas
 	s.Pages, s.Lost = r.takePages()
-	switch {
-	case r.pending():
-		if err := r.flush(); err != nil {
-			return nil, err
-		}
-	case len(s.Pages) == 0 && r.entry.count == 0 && r.saving == nil:
+	if len(s.Pages) == 0 && r.entry.count == 0 && !r.flushed && r.saving == nil {
 		return nil, nil
 	}
 	s.Lost += r.withheld

@@ -1,6 +1,7 @@
 package eval
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -139,13 +140,21 @@ func (r *Executor) loadTables() (ready bool, err error) {
 	return true, nil
 }
 
-// readWithTables is read for a pipeline with lookups. It leaves what they found in r.found.
-func (r *Executor) readWithTables() error {
+// flushWithTables adds pending rows once the tables are ready: a subquery's windows may close into a lookup.
+func (r *Executor) flushWithTables() error {
+	if ready, err := r.loadTables(); !ready {
+		return cmp.Or(err, r.checkMemory())
+	}
+	return r.withTables(r.flush)
+}
+
+// withTables does work that may look rows up. It leaves what that has found in r.found.
+func (r *Executor) withTables(work func() error) error {
 	r.before = r.summary()
 	for i := range r.tables {
 		r.tables[i].Record()
 	}
-	if err := r.read(); err != nil || r.foundBytes() == 0 {
+	if err := work(); err != nil || r.foundBytes() == 0 {
 		return err
 	}
 	for i := range r.tables {

@@ -378,3 +378,33 @@ func TestAReplacementLoadsATableOnlyForOtherColumns(t *testing.T) {
 		}
 	}
 }
+
+// The rows of a subquery's windows take several steps, and each of those looks some of them up.
+func TestLookupsAfterAWindowReplayAsTheyWere(t *testing.T) {
+	const ids = 600
+	const sql = `SELECT w.id, t.v FROM (SELECT id FROM l GROUP BY id, TUMBLE(ts, INTERVAL '1 second')) w
+		JOIN TABLE t ON t._key = w.id`
+	for _, restarts := range []bool{false, true} {
+		f := newTableStore(t)
+		f.env.StepBytesMax = 96 << 10
+		var lines []string
+		for id := range ids {
+			f.put(id, `{"v":1}`)
+			lines = append(lines, fmt.Sprintf(`{"id":%d,"ts":%d}`, id, id/300*1000))
+		}
+		s := f.lookingUp(sql)
+		f.produceTo("l", 0, append(lines, `{"id":0,"ts":9000}`)...)
+		paused := 0
+		for r := s.once(); r.More; r = s.once() {
+			if r.Step != nil && s.pending() && s.found == nil {
+				paused++
+				if restarts {
+					s.restart()
+				}
+			}
+		}
+		if paused < 2 || len(s.rows) != ids {
+			t.Errorf("restarts: %v, %d pauses: %d rows", restarts, paused, len(s.rows))
+		}
+	}
+}
