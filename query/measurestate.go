@@ -135,11 +135,14 @@ func (a *accumulator) restore(r *codec.Reader, scan *jsonscan.Scanner, op measur
 	}
 }
 
-// readCheckedValue is readValue, and also requires an array or object to be valid JSON.
+// readCheckedValue is readValue, and also requires an array, an object or a decimal to be valid JSON.
 func readCheckedValue(r *codec.Reader, scan *jsonscan.Scanner) Value {
 	v := readValue(r)
 	if v.kind == JSON && (len(v.text) == 0 || (v.text[0] != '[' && v.text[0] != '{') || !scan.Valid(v.text)) {
 		r.Fail()
+	}
+	r.Require(v.kind != Decimal || (v.places <= floatDigits && isNumberText(v.text)))
+	if r.Failed() {
 		return Value{}
 	}
 	return v

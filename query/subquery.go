@@ -7,7 +7,7 @@ import (
 )
 
 // rowFormat is the Format in which one block of a statement gives its rows to the next: the value of each of these
-// columns in turn, as appendColumn encodes it. So the next block reads them as it would the messages of a topic, but
+// columns in turn, as appendSubqueryColumn encodes it. So the next block reads them like the messages of a topic, but
 // times stay times, and nothing is parsed twice.
 type rowFormat []string
 
@@ -55,7 +55,7 @@ func (rowDecoder) MemoryBytes() int { return 0 }
 func (o *projection) appendEncoded(b []byte) ([]byte, error) {
 	from := len(b)
 	for i := range o.columns {
-		if b = appendColumn(b, o.columns[i].value()); len(b)-from > o.bytesMax {
+		if b = appendSubqueryColumn(b, o.columns[i].value()); len(b)-from > o.bytesMax {
 			return b, o.errTooLarge()
 		}
 	}

@@ -24,6 +24,7 @@ const (
 	storedWallTime = 0x40 + iota
 	storedMonths
 	storedZoneless
+	storedDecimal // places u8 | bits u64 | uvarint length, text
 )
 
 // appendValue encodes v without normalizing it, except that a zoneless Time becomes an instant.
@@ -63,6 +64,15 @@ func appendColumn(b []byte, v *Value) []byte {
 		return appendParts(b, storedZoneless, *v)
 	}
 	return appendValue(b, *v)
+}
+
+// appendSubqueryColumn is appendColumn for a row that is read again at once, so a Decimal is not parsed twice.
+func appendSubqueryColumn(b []byte, v *Value) []byte {
+	if v.kind != Decimal {
+		return appendColumn(b, v)
+	}
+	b = binary.LittleEndian.AppendUint64(append(b, storedDecimal, v.places), v.bits)
+	return append(binary.AppendUvarint(b, uint64(len(v.text))), v.text...)
 }
 
 func appendParts(b []byte, code byte, v Value) []byte {
@@ -108,7 +118,7 @@ func untag(text []byte) (v Value, tagged bool) {
 	case tagString:
 		return StringValue(text), hasMark(text)
 	case tagDecimal:
-		if (text[0] == '-' || text[0]-'0' <= 9) && new(jsonscan.Scanner).Skip(text, 0) == len(text) {
+		if isNumberText(text) {
 			return decimalValue(text), true
 		}
 	case tagDuration:
@@ -120,6 +130,10 @@ func untag(text []byte) (v Value, tagged bool) {
 		v.variant = localTime
 	}
 	return v, tagged
+}
+
+func isNumberText(text []byte) bool {
+	return len(text) > 0 && (text[0] == '-' || text[0]-'0' <= 9) && new(jsonscan.Scanner).Skip(text, 0) == len(text)
 }
 
 func appendBool(b []byte, v bool) []byte {
@@ -149,6 +163,8 @@ func readValue(r *codec.Reader) Value {
 	case storedMonths:
 		v = Value{kind: Months, bits: r.Uint64(), nanos: int32(r.Uint32())}
 		r.Require(intervalValue(v.IntervalParts()).kind == Months)
+	case storedDecimal:
+		v = Value{kind: Decimal, places: r.Uint8(), bits: r.Uint64(), text: r.Prefixed()}
 	case Int:
 		v.bits = r.Uint64()
 	case Uint:
