@@ -79,7 +79,7 @@ func (e *evaluator) evaluatePair(p *pair) error {
 	e.taken, e.why = 0, nil
 	e.sql.readPair(p)
 	err := e.take()
-	if e.why != nil && e.why != errElements { // its messages may be in other rows, so they are not skipped
+	if e.why != nil && !isUnnestLimit(e.why) { // its messages may be in other rows, so they are not skipped
 		e.sql.counts.noteUnusable(e.sql.WindowTime)
 	}
 	return err
@@ -87,7 +87,7 @@ func (e *evaluator) evaluatePair(p *pair) error {
 
 func (e *evaluator) take() error {
 	err := e.stages.take()
-	if err == errElements {
+	if isUnnestLimit(err) {
 		e.why = err
 		return nil
 	}

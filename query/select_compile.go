@@ -32,6 +32,8 @@ type Program struct {
 	subqueries [][]*Program // of each table in From
 	streams    []int        // likewise, its index in Streams if it is one
 	firstTable int          // the index of its first lookup in NewTables
+
+	unnested *unnested // of the pipeline whose block it is; else nil
 }
 
 // Compile binds s to a format for each of its Tables. The error is a *RequestError.

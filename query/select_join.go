@@ -163,8 +163,8 @@ func (o *selectJoinOperator) takePair(p *pair) bool {
 	if o.rest.evaluatePair(p) != nil {
 		return false
 	}
-	if o.rest.why == errElements {
-		o.out(Row{Lost: errElements})
+	if isUnnestLimit(o.rest.why) {
+		o.out(Row{Lost: o.rest.why})
 	}
 	if !o.probing { // time has made this row, not the message at hand
 		o.workBefore = o.work()

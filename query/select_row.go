@@ -31,8 +31,8 @@ type selectRow struct {
 	copiesKey     bool          // the column _key is that of the message
 	ownConditions []func() bool // see deletedKey
 
-	pairsWork int // see takePairsWork
-	unnesting
+	pairsWork int          // see takePairsWork
+	proceed   func() error // a query's limits, for UNNEST
 }
 
 func newSelectRow(p *Program, tables []*LookupTable, counts *selectCounts) *selectRow {
@@ -86,7 +86,6 @@ func (r *selectRow) begin() {
 // read begins the row of a message.
 func (r *selectRow) read(d Decoder, m *Message) error {
 	r.begin()
-	r.elements = 0
 	return r.reader.read(d, m)
 }
 
@@ -94,7 +93,6 @@ func (r *selectRow) read(d Decoder, m *Message) error {
 func (r *selectRow) readPair(p *pair) {
 	r.pairsWork += pairWork + r.calc.work()
 	r.begin()
-	r.elements = 0
 	for side := range p.sides {
 		r.load(side, p.sides[side].shown)
 	}

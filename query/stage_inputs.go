@@ -5,7 +5,7 @@ import "slices"
 // inputStage computes and checks the keys of a row's group, and the arguments of its aggregates.
 type inputStage struct {
 	next     stage
-	counts   *selectCounts
+	row      *selectRow
 	computed []func() *Value
 	slots    []Value // of those
 	inputs   []groupInput
@@ -24,7 +24,7 @@ type groupInput struct {
 
 func newInputStage(r *selectRow) *inputStage {
 	p, counts := r.Program, r.counts
-	s := &inputStage{counts: counts, slots: r.values[p.bases[len(p.layouts)]:]}
+	s := &inputStage{row: r, slots: r.values[p.bases[len(p.layouts)]:]}
 	for _, e := range p.computed {
 		s.computed = append(s.computed, r.calc.value(e))
 	}
@@ -53,6 +53,9 @@ func (s *inputStage) take() error {
 		s.slots[i] = *value()
 	}
 	s.check()
+	if s.row.unnested != nil {
+		s.row.unnested.bytes += s.copiedBytes
+	}
 	return s.next.take()
 }
 
@@ -71,11 +74,11 @@ func (s *inputStage) check() {
 			in.use.values++
 			if !in.measure.accepts(v) {
 				in.use.refuse(in.expr, v, 'n')
-				s.counts.noteUnusable(in.expr)
+				s.row.counts.noteUnusable(in.expr)
 			}
 		case bytes+len(v.text) > copiedBytesMax:
 			*v = NullValue()
-			s.counts.noteUnusable(in.expr)
+			s.row.counts.noteUnusable(in.expr)
 		default:
 			bytes += len(v.text)
 			if in.ranks != nil {

@@ -1,17 +1,55 @@
 package query
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+)
 
-// elementsMax bounds the rows that UNNEST makes of one message in a pipeline, which looks at its memory and lets other
-// pipelines work only between messages. A query has its limits of time and memory instead.
+// elementsMax bounds the rows that UNNEST makes of one message in a pipeline.
 const elementsMax = 250_000
 
-var errElements = fmt.Errorf("UNNEST would make more than %d rows of it", elementsMax)
+var (
+	errElements     = fmt.Errorf("UNNEST would make more than %d rows of it", elementsMax)
+	errElementBytes = errors.New("the rows that UNNEST makes of it are too large; select fewer columns, " +
+		"and leave out the list itself")
+	errElementWork = errors.New("it has too many elements for the statement's expressions and columns")
+)
 
-// unnesting is what the stages of UNNEST share.
-type unnesting struct {
-	elements int          // that the last stage has had of the message at hand
-	proceed  func() error // asked after each element in a query; nil in a pipeline
+// unnested is what the rows of one list have cost a pipeline so far, in all later stages and blocks. A pipeline looks
+// at its memory and lets others work only between messages, so these counts have fixed limits, which a replay meets at
+// the same element. A query has its limits of time and memory instead.
+type unnested struct {
+	depth    int // stages that are within their lists
+	elements int // that the last stage of a block has had
+	bytes    int // that may have been copied into a state
+	work     int
+}
+
+// enter begins a list.
+func (u *unnested) enter() {
+	if u.depth == 0 {
+		*u = unnested{}
+	}
+	u.depth++
+}
+
+func (u *unnested) leave() { u.depth-- }
+
+func (u *unnested) check() error {
+	switch {
+	case u.elements > elementsMax:
+		return errElements
+	case u.bytes > copiedBytesMax:
+		return errElementBytes
+	case u.work > pushedWorkMax:
+		return errElementWork
+	}
+	return nil
+}
+
+// isUnnestLimit reports whether err is one of check.
+func isUnnestLimit(err error) bool {
+	return err == errElements || err == errElementBytes || err == errElementWork
 }
 
 // unnestStage gives a row to the next stage once for each element of a list.
@@ -55,13 +93,16 @@ func newUnnestStage(r *selectRow, i int) *unnestStage {
 
 func (s *unnestStage) take() error {
 	list, found := s.readList(), false
-	if s.row.proceed == nil && !s.fits(list) {
-		return errElements
+	if made := s.row.unnested; made != nil {
+		made.enter()
+		defer made.leave()
+		if !s.fits(list) {
+			return errElements
+		}
 	}
 	s.element.Offset = 0
 	for s.element.Value = range items(list) {
 		s.element.Offset++
-		s.row.pairsWork += messageWork + len(s.element.Value) + s.row.calc.work()
 		s.row.begin()
 		if s.reader.read(s.reader.decoder, &s.element) == nil && s.on() {
 			found = true
@@ -69,10 +110,8 @@ func (s *unnestStage) take() error {
 				return err
 			}
 		}
-		if s.row.proceed != nil {
-			if err := s.row.proceed(); err != nil {
-				return err
-			}
+		if err := s.proceed(); err != nil {
+			return err
 		}
 	}
 	if found || !s.Left {
@@ -80,6 +119,17 @@ func (s *unnestStage) take() error {
 	}
 	clear(s.reader.values)
 	return s.next.take()
+}
+
+// proceed counts the work on an element, and returns the limit that forbids another.
+func (s *unnestStage) proceed() error {
+	work := messageWork + len(s.element.Value) + s.row.calc.work()
+	s.row.pairsWork += work
+	if made := s.row.unnested; made != nil {
+		made.work += work
+		return made.check()
+	}
+	return s.row.proceed()
 }
 
 var emptyList = []byte("[]")
@@ -111,7 +161,7 @@ func (s *unnestStage) fits(list []byte) bool {
 		ahead = min(ahead*max(earlier.length, 1), elementsMax+1)
 	}
 	if s == s.row.unnests[len(s.row.unnests)-1] {
-		s.row.elements += max(s.length, 1)
+		s.row.unnested.elements += max(s.length, 1)
 	}
-	return max(ahead, s.row.elements) <= elementsMax
+	return max(ahead, s.row.unnested.elements) <= elementsMax
 }

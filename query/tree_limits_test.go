@@ -64,6 +64,31 @@ func TestAPipelineSkipsAMessageWithTooManyElementsWhole(t *testing.T) {
 	}
 }
 
+// Each row has the whole list, of 590 KB.
+func TestAPipelineGivesUpOnAMessageWhoseRowsAreTooLarge(t *testing.T) {
+	const window = "TUMBLE(_time, INTERVAL 1 SECOND)"
+	const rows = "(SELECT a, u FROM t, unnest(a) w(u))"
+	const other = " JOIN t s ON s.b[1] = u AND s._time BETWEEN r._time AND r._time + INTERVAL 1 SECOND"
+	for _, statement := range []string{
+		"SELECT * FROM t, unnest(a)",
+		"SELECT a, sum(u) OVER (ORDER BY _time) AS n FROM t, unnest(a) w(u)",
+		"SELECT u, first(a) AS a FROM t, unnest(a) w(u) GROUP BY u, " + window,
+		"SELECT u, first(a) AS a FROM " + rows + " GROUP BY u, " + window,
+		"SELECT r.a FROM " + rows + " r" + other + " WHERE r.a IS NULL",
+		"SELECT u FROM " + rows + " WHERE a IS NULL",
+		"SELECT v FROM " + rows + ", unnest(a) w(v) WHERE v < 0",
+	} {
+		p, err := longList.pipe(t, "", statement)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p.feed()
+		if len(p.rows) > 60 || p.skipped != 1 {
+			t.Errorf("%s: %d rows, %d skipped", statement, len(p.rows), p.skipped)
+		}
+	}
+}
+
 func TestAQueryThatRemovesDuplicatesKeepsOnlyTheirKeys(t *testing.T) {
 	const count = 20_000
 	wide := topics{"t": numbered(count, `{"id":%d,"text":"`+strings.Repeat("x", 500)+`"}`)}

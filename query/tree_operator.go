@@ -30,6 +30,8 @@ type treeOperator struct {
 	work    int
 	err     error
 
+	unnested unnested
+
 	ready      []Row
 	given      int    // of ready
 	readyText  []byte // their keys and JSON
@@ -98,7 +100,9 @@ func (o *treeOperator) add(p *Program, tables []*LookupTable) *block {
 	if p.Over != nil {
 		b.op = newOverOperator(p, o.byArrival[p], &o.rowAtHand)
 	} else {
-		b.op = p.withoutLateness().blockOperator(p.ownTables(tables))
+		own := p.withoutLateness()
+		own.unnested = &o.unnested
+		b.op = own.blockOperator(p.ownTables(tables))
 	}
 	if b.windows = AsWindowed(b.op); b.windows != nil {
 		b.windows.Upgrade()
@@ -196,7 +200,11 @@ func (o *treeOperator) push(b *block, side int, m *Message) {
 		err = b.op.Push(side, m, b.emit)
 	}
 	o.err = cmp.Or(o.err, err)
-	o.work += b.op.(Metered).TakeWork(side)
+	work := b.op.(Metered).TakeWork(side)
+	o.work += work
+	if b.Over == nil { // whose rows are counted by their bytes
+		o.unnested.work += work
+	}
 	switch late, why := b.op.Dropped(); {
 	case why != nil:
 		o.lose(why)
@@ -253,6 +261,10 @@ func (o *treeOperator) pass(b *block, row Row) {
 			Tombstone: row.Tombstone,
 		}
 		o.work += messageWork + len(row.JSON)
+		o.unnested.work += messageWork + len(row.JSON)
+		if b.next.Over != nil || b.next.Join != nil { // which may keep the row
+			o.unnested.bytes += len(row.JSON)
+		}
 		o.push(b.next, b.side, &b.message)
 	}
 }
@@ -283,6 +295,7 @@ func (o *treeOperator) enqueue(row Row) {
 		row.JSON = nil
 	}
 	if o.overflowed = o.overflowed || o.readyBytes() > readyBytesMax; o.overflowed {
+		o.unnested.bytes = copiedBytesMax + 1 // so UNNEST makes no more rows in vain
 		return
 	}
 	key, text := len(o.readyText), len(o.readyText)+len(row.Key)
@@ -317,6 +330,7 @@ func (o *treeOperator) advance() {
 		for more := true; more && o.err == nil; more = o.isDue(b) { // a join gives its rows in portions
 			for side, delays := range b.delays {
 				o.err = cmp.Or(o.err, b.windows.Advance(side, delays.at(o.watermark), b.emit))
+				o.work += b.op.(Metered).TakeWork(side) // or it would count against the next message
 				o.dropOverflow()
 				if o.Pending() {
 					return

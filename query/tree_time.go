@@ -285,7 +285,9 @@ func (p *Program) messageClock() Clock {
 	}
 	var e *evaluator
 	var earliest int64
-	e = newSelectEvaluator(p, nil, newSelectCounts(p, nil), func() error {
+	own := *p
+	own.unnested = new(unnested)
+	e = newSelectEvaluator(&own, nil, newSelectCounts(p, nil), func() error {
 		earliest = min(earliest, e.time.ms)
 		return nil
 	})
