@@ -39,7 +39,7 @@ func (u *unnested) check() error {
 	switch {
 	case u.elements > elementsMax:
 		return errElements
-	case u.bytes > copiedBytesMax:
+	case u.bytes > readyBytesMax:
 		return errElementBytes
 	case u.work > pushedWorkMax:
 		return errElementWork

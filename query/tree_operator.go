@@ -295,7 +295,7 @@ func (o *treeOperator) enqueue(row Row) {
 		row.JSON = nil
 	}
 	if o.overflowed = o.overflowed || o.readyBytes() > readyBytesMax; o.overflowed {
-		o.unnested.bytes = copiedBytesMax + 1 // so UNNEST makes no more rows in vain
+		o.unnested.bytes = readyBytesMax + 1 // so UNNEST makes no more rows in vain
 		return
 	}
 	key, text := len(o.readyText), len(o.readyText)+len(row.Key)
