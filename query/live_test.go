@@ -47,7 +47,7 @@ func TestALiveTableEqualsItsQuery(t *testing.T) {
 		"SELECT who, id FROM orders GROUP BY ALL HAVING count(*) = 1":                                   "",
 		"SELECT count(*), sum(id) FROM orders WHERE id > 9":                                             "",
 		"SELECT who, sum(id) FROM" + unique + " GROUP BY who":                                           "",
-		"SELECT who, sum(p.sum), count(*) FROM" + paid + " GROUP BY who":                                "",
+		"SELECT o.who, sum(p.sum), count(*) FROM" + paid + " GROUP BY 1":                                "",
 		"SELECT count(*) FROM (SELECT at FROM orders UNION ALL SELECT at FROM payments)":                "",
 		"SELECT p.name, sum(l.n) FROM orders o, unnest(o.lines) AS t(l) " +
 			"LEFT JOIN TABLE products p ON p._key = l.sku GROUP BY 1": "",
@@ -118,7 +118,7 @@ func TestEachGroupHasAKeyOfItsOwn(t *testing.T) {
 		{"SELECT 1 FROM t GROUP BY k", `{"b":1,"a":2} {"a":2,"b":1}`, `{"a":2,"b":1}`},
 		{"SELECT k AS a FROM t GROUP BY k, j", `17 "17"`, `{"a":17,"j":null}|{"a":"17","j":null}`},
 		{
-			"SELECT if(k = 1, DATE '2026-01-01', k) AS a FROM t GROUP BY 1, j", `1 "2026-01-01T00:00:00Z"`,
+			"SELECT if(k = 1, to_timestamp(1767225600), k) AS a FROM t GROUP BY 1, j", `1 "2026-01-01T00:00:00Z"`,
 			`{"a":"2026-01-01T00:00:00Z","j":null}|{"a":"2026-01-01T00:00:00Z" ,"j":null}`,
 		},
 		{"SELECT count(*) FROM t", `1 2`, `all`},

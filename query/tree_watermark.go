@@ -100,6 +100,9 @@ func (o *treeOperator) Timing() string {
 }
 
 func (o *treeOperator) clocksMeaning() (text string) {
+	if o.timed == nil {
+		return ""
+	}
 	for _, c := range o.clocks {
 		text += c.WindowTime.Canonical() + ";"
 		for _, u := range c.Unnests {

@@ -116,7 +116,7 @@ func (b *statementBinder) statement(s *statementSyntax) *Statement {
 		root.outermost = true
 		root = root.bind()
 		b.inTurn(root.showOutputs, func() { root.pipeline(s, st) }, func() { root.finishTables(nil) },
-			func() { b.failIf(0, root.plan.CheckZones()) })
+			func() { root.checkLive(s.options) }, func() { b.failIf(0, root.plan.CheckZones()) })
 		st.Select = root.plan
 	}
 	for i := 1; i <= len(b.params) && b.err == nil; i++ {

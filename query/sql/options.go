@@ -118,7 +118,6 @@ func (b *binder) pipeline(s *statementSyntax, st *Statement) {
 			}
 		},
 	}))
-	b.checkLive(s.options)
 }
 
 // shiftMs is the interval that a time adds to another, as for the days of a time zone. e may be nil.

@@ -24,7 +24,8 @@ const (
 )
 
 // TestPipelineProperty checks the rule of decision 0056 with random chains of pipelines. If late, skipped and lost are
-// 0, a pipeline's rows are those of its query. If each input partition is in order, those counts are 0.
+// 0, a pipeline's rows are those of its query. If each input partition is in order, those counts are 0. Each chain has
+// a live table beside it, which must also equal its query after a restore.
 func TestPipelineProperty(t *testing.T) {
 	roundTrip, latency := between(50*time.Microsecond, 10*ms), between(50*time.Microsecond, 10*ms)
 	w := newWorld(t, setup{
@@ -46,6 +47,11 @@ func TestPipelineProperty(t *testing.T) {
 			running.Go(func() { f.run(until) })
 		}
 		running.Go(func() { c.operate(until) })
+		running.Go(c.defineTable)
+	}
+	var restore func()
+	if oneIn(3) {
+		running.Go(func() { restore = w.backUpWithin(liveFor) })
 	}
 	kinds := faultsNamed([]string{"kill", "power", "stop", "blackout", "transfer", "checkpoint"}, w.nodes)
 	for range pick(0, 1, 2, 3) {
@@ -56,6 +62,11 @@ func TestPipelineProperty(t *testing.T) {
 	time.Sleep(time.Until(until.Add(time.Minute)))
 	for _, c := range chains {
 		c.check()
+		c.checkTable()
+	}
+	if restore != nil {
+		restore()
+		w.checkRestoredTables(chains)
 	}
 }
 
@@ -66,6 +77,7 @@ type chain struct {
 	length int
 	stages []*stage
 	feeds  []*feed
+	table  *liveTable
 	began  time.Time // when the first stage was created
 
 	timing        timing
@@ -90,6 +102,7 @@ func (w *world) newChain(name string) *chain {
 	for range c.length {
 		c.addStage()
 	}
+	c.addTable()
 	for _, f := range c.feeds {
 		if oneIn(2) {
 			f.importHistory(rand.N(liveFor))
