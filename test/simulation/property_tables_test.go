@@ -110,7 +110,7 @@ func (c *chain) checkTable() {
 
 // readTable folds the messages of a topic by their keys, as a consumer does.
 func (s *site) readTable(topic string) ([]map[string]any, error) {
-	var described struct{ Partitions []json.RawMessage }
+	var described struct{ Partitions int }
 	if err := call(s.admin(), "GET", "/broker/topics/"+topic, "", &described); err != nil {
 		return nil, err
 	}
@@ -135,6 +135,7 @@ func (s *site) readTable(topic string) ([]map[string]any, error) {
 
 // backUpWithin copies the log at some moment, and returns what goes back to that.
 func (w *world) backUpWithin(d time.Duration) (restore func()) {
+	w.main.settle()
 	time.Sleep(rand.N(d))
 	disk, index := pick(w.main.members...).backUp()
 	return func() {
