@@ -139,14 +139,25 @@ func digestOf(row []byte) uint64 {
 // neverMs is the gap of the groups that never expire. It ends after any watermark.
 const neverMs = 2 * timeMsMax
 
-// beginTable is for a new operator, which has its own copy of the query. A group without a window is one session.
-func (o *queryOperator) beginTable(p *Program) {
-	a := o.groups
-	a.live = &liveRows{types: make([]keyType, len(p.Groups))}
-	a.sharesCells = false
-	if p.Window == nil {
-		o.q.window.size = cmp.Or(p.ExpiryMs, neverMs)
+// newPipelineAggregation takes an operator's own copy of a block. In a table, a group without a window is one session.
+func newPipelineAggregation(p *Program) *aggregation {
+	if p.Live && p.Window == nil {
+		p.query.window.size = cmp.Or(p.ExpiryMs, neverMs)
 	}
+	a := newAggregation(p.query)
+	a.continuous, a.sharesCells = true, !p.Live
+	if p.Live {
+		a.live = &liveRows{types: make([]keyType, len(p.Groups))}
+	}
+	return a
+}
+
+// cellsOfRow is the most that a row is added to. Only in a table do hopping windows share none.
+func (p *Program) cellsOfRow() int {
+	if w := &p.query.window; p.Live && w.advance > 0 {
+		return int((w.size-1)/w.advance + 1)
+	}
+	return 1
 }
 
 // addToTotal adds values to the one cell of their group, which lasts until the expiry after atMs. If the group's time

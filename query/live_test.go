@@ -85,7 +85,8 @@ func TestALiveTableGetsOnlyWhatHasChanged(t *testing.T) {
 }
 
 func TestAnOpenWindowIsUpdated(t *testing.T) {
-	p := store.table(t, "WITH (emit = 'changes')", "SELECT count(*) AS n FROM t GROUP BY k, TUMBLE(_time, INTERVAL 1 DAY)")
+	p := store.table(t, "WITH (emit = 'changes')",
+		"SELECT count(*) AS n FROM t GROUP BY k, TUMBLE(_time, INTERVAL 1 DAY)")
 	p.wants(p.send(0, `{"k":1}`, `{"k":2}`), `{"n":1} {"n":1}`)
 	p.push(0, &query.Message{Value: []byte(`{"k":1}`)})
 	p.wants(p.send(864e5, `{"k":1}`), `{"n":2} {"n":1}`)
@@ -94,8 +95,9 @@ func TestAnOpenWindowIsUpdated(t *testing.T) {
 }
 
 func TestGroupsExpire(t *testing.T) {
+	const expiry = "WITH (group_expiry = INTERVAL 1 SECOND)"
 	for _, from := range []string{"t", "(SELECT * FROM t QUALIFY row_number() OVER (PARTITION BY _time, k) = 1)"} {
-		p := store.table(t, "WITH (group_expiry = INTERVAL 1 SECOND)", "SELECT k, count(*) AS n FROM "+from+" GROUP BY k")
+		p := store.table(t, expiry, "SELECT k, count(*) AS n FROM "+from+" GROUP BY k")
 		p.send(5000, `{"k":"a"}`, `{"k":"b"}`)
 		p.send(5999, `{"k":"a"}`)
 		p.send(6000, `{"k":"c"}`)
@@ -104,7 +106,7 @@ func TestGroupsExpire(t *testing.T) {
 		p.wants(fmt.Sprint(p.table, p.late), "map[] 0")
 	}
 
-	p := store.table(t, "WITH (group_expiry = INTERVAL 1 SECOND)", "SELECT k, count(*) AS n FROM t GROUP BY k")
+	p := store.table(t, expiry, "SELECT k, count(*) AS n FROM t GROUP BY k")
 	p.wants(p.send(5000, `{"k":"a"}`, `{"k":"a"}`), `{"k":"a","n":2}`)
 	p.wants(p.send(6000, `{"k":"a"}`), `{"k":"a","n":1}`)
 	p.wants(p.send(0, `{"k":"a"}`, `{"k":"b"}`), `{"k":"a","n":2} {"k":"b","n":1}`)
@@ -114,7 +116,8 @@ func TestGroupsExpire(t *testing.T) {
 func TestEachGroupHasAKeyOfItsOwn(t *testing.T) {
 	for _, c := range []struct{ statement, values, keys string }{
 		{"SELECT k AS _key FROM t GROUP BY 1", `17 "17" 1.50 null "null" true`, `17|"17"|1.5|null|"null"|"true"     `},
-		{"SELECT k FROM t GROUP BY k", `"17" 17 "null" null "" "[1]" [1]`, `17|"17" |"null"|null|""|"[1]"|"[1]"            `},
+		{"SELECT k FROM t GROUP BY k", `"17" 17 "null" null ""`, `17|"17" |"null"|null|""`},
+		{"SELECT k FROM t GROUP BY k", `"[1]" [1]`, `"[1]"|"[1]"            `},
 		{"SELECT 1 FROM t GROUP BY k", `{"b":1,"a":2} {"a":2,"b":1}`, `{"a":2,"b":1}`},
 		{"SELECT k AS a FROM t GROUP BY k, j", `17 "17"`, `{"a":17,"j":null}|{"a":"17","j":null}`},
 		{
@@ -130,5 +133,15 @@ func TestEachGroupHasAKeyOfItsOwn(t *testing.T) {
 		}
 		p.wants(fmt.Sprintf("%q", slices.Sorted(maps.Keys(p.table))),
 			fmt.Sprintf("%q", slices.Sorted(strings.SplitSeq(c.keys, "|"))))
+	}
+}
+
+// Each of the windows would keep its own copy.
+func TestOneMessageAddsBoundedMemoryToOpenWindows(t *testing.T) {
+	p := store.table(t, "WITH (emit = 'changes')",
+		"SELECT count(DISTINCT v) FROM t GROUP BY HOP(_time, INTERVAL 1 SECOND, INTERVAL 1000 SECOND)")
+	p.must(p.op.Push(0, &query.Message{Value: fmt.Appendf(nil, `{"v":"%0100000d"}`, 0)}, p.emit))
+	if n := p.op.MemoryBytes(); n > 32<<20 {
+		t.Errorf("it takes %d bytes", n)
 	}
 }

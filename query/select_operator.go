@@ -33,13 +33,9 @@ func (p *Program) blockOperator(tables []*LookupTable) Operator {
 	o := new(queryOperator)
 	o.evaluator = newSelectEvaluator(p, tables, counts, o.takeRow)
 	if p.Grouped {
-		o.groups = newAggregation(p.query)
-		o.groups.continuous, o.groups.sharesCells = true, true
+		o.groups = newPipelineAggregation(p)
 		o.closed = newClosedRows(p, counts)
 		counts.countMisranksByGroup(p)
-	}
-	if p.Live {
-		o.beginTable(p)
 	}
 	if p.join != nil {
 		o.started, o.newest = true, -timeMsMax // a state with cells must have a time

@@ -10,6 +10,7 @@ type inputStage struct {
 	slots    []Value // of those
 	inputs   []groupInput
 
+	cells       int // that a row may be added to
 	copiedBytes int // of the last row, at most
 }
 
@@ -25,6 +26,7 @@ type groupInput struct {
 func newInputStage(r *selectRow) *inputStage {
 	p, counts := r.Program, r.counts
 	s := &inputStage{row: r, slots: r.values[p.bases[len(p.layouts)]:]}
+	s.cells = p.cellsOfRow()
 	for _, e := range p.computed {
 		s.computed = append(s.computed, r.calc.value(e))
 	}
@@ -65,7 +67,7 @@ const copiedBytesMax = 2 * rowBytesMax
 
 // check makes the values beyond that null, and counts them with those that their aggregate cannot use.
 func (s *inputStage) check() {
-	bytes, inputs := 0, s.inputs
+	bytes, inputs := (s.cells-1)*groupBytes, s.inputs
 	for i := range inputs {
 		in := &inputs[i]
 		switch v := in.value; {
@@ -76,11 +78,11 @@ func (s *inputStage) check() {
 				in.use.refuse(in.expr, v, 'n')
 				s.row.counts.noteUnusable(in.expr)
 			}
-		case bytes+len(v.text) > copiedBytesMax:
+		case bytes+s.cells*len(v.text) > copiedBytesMax:
 			*v = NullValue()
 			s.row.counts.noteUnusable(in.expr)
 		default:
-			bytes += len(v.text)
+			bytes += s.cells * len(v.text)
 			if in.ranks != nil {
 				in.ranks.note(v)
 			}

@@ -9,8 +9,8 @@ import (
 	"slices"
 )
 
-// treeOperator is a continuous statement of several blocks, with UNNEST, or of a live table. Each block has an operator,
-// whose rows are the messages of the next. None of those moves its own time: the tree does, by one watermark
+// treeOperator is a continuous statement of several blocks, with UNNEST, or of a live table. Each block has an
+// operator, whose rows are the messages of the next. None of those moves its own time: the tree does, by one watermark
 // (tree_time.go).
 //
 // The rows of the outermost block go through a queue. The blocks pause when that has one, so rows are pending exactly
@@ -84,7 +84,8 @@ func newTreeOperator(p *Program, tables []*LookupTable) (*treeOperator, error) {
 	}
 	o := &treeOperator{timing: t, program: p, streams: make([]treeStream, len(t.clocks)), watermark: math.MinInt64}
 	o.eventMs = math.MinInt64
-	if root := o.add(p, tables); p.Live {
+	root := o.add(p, tables)
+	if p.Live {
 		o.findTable(root)
 	}
 	return o, nil

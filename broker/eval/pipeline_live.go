@@ -9,8 +9,8 @@ import (
 	"ayder/query"
 )
 
-// A pipeline that writes a live table (decision 0060) lets its changes gather for pipeUpdateEvery. The clock decides only
-// when they are written, and the journal says how many were at that point.
+// A pipeline that writes a live table (decision 0060) lets its changes gather for pipeUpdateEvery. The clock decides
+// only when they are written, and the journal says how many were at that point.
 
 // changed reports whether the table lacks changes that may be written.
 func (r *Executor) changed() bool {

@@ -92,7 +92,8 @@ func TestALargeTableIsTakenUpBetweenSteps(t *testing.T) {
 		steps := 0
 		for r := s.step(true); r.More; r = s.step(true) {
 			if r.Step != nil {
-				if steps++; steps%restartEvery == 0 {
+				steps++
+				if steps%restartEvery == 0 {
 					s.restart()
 				}
 			}

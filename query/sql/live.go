@@ -13,7 +13,8 @@ func (b *binder) withLiveOptions(setters map[string]func(option)) map[string]fun
 		changes := b.choice(o, "final", "changes") == "changes"
 		switch {
 		case plan.Window == nil:
-			b.fail(o.at, "emit applies only to a window in the outermost SELECT; without one, groups are always updated")
+			b.fail(o.at, "emit applies only to a window in the outermost SELECT; without one, groups are "+
+				"always updated")
 		case changes && plan.Window.GapMs != nil:
 			b.fail(o.at, "emit = 'changes' needs TUMBLE or HOP, since sessions merge and so have no lasting key; "+
 				"for each group's present session, leave SESSION out and set group_expiry")

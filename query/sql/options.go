@@ -108,7 +108,8 @@ func (b *binder) pipeline(s *statementSyntax, st *Statement) {
 		"state_expiry": func(o option) {
 			b.expiryMs = b.durationMs(o.value, o.text, 1)
 			if b.allOvers == 0 {
-				b.fail(o.at, "state_expiry applies only to a pipeline with OVER; the groups of a table have group_expiry")
+				b.fail(o.at, "state_expiry applies only to a pipeline with OVER; the groups of a table have "+
+					"group_expiry")
 			}
 		},
 		"open_windows": func(o option) {
@@ -145,8 +146,8 @@ func (b *binder) checkContinuous() {
 	case updates && b.outermost:
 		plan.Live = true
 	case updates:
-		b.fail(b.groupingAt(), "retractions are not supported, and a subquery, UNION ALL or OVER would need them to read "+
-			"groups that change: aggregate in the outermost SELECT, or "+addWindow)
+		b.fail(b.groupingAt(), "retractions are not supported, and a subquery, UNION ALL or OVER would need them "+
+			"to read groups that change: aggregate in the outermost SELECT, or "+addWindow)
 	case plan.Window == nil && s.distinct.given():
 		b.fail(at, "in a pipeline, DISTINCT applies to each window, since its input has no end: "+addWindow+
 			". To drop duplicates as they come, write QUALIFY row_number() OVER (PARTITION BY key ORDER BY _time) = 1")

@@ -32,5 +32,6 @@ func TestAPipelineUpdatesATable(t *testing.T) {
 
 	p.sql("CREATE PIPELINE pairs INTO pairs AS SELECT count(*) AS n FROM orders GROUP BY customer_id, total",
 		`"ok":true`)
-	p.awaitRows("SELECT t.n FROM asked a JOIN TABLE pairs t ON t._key.customer_id = a.id AND t._key.total = 4", `{"n":1}`)
+	p.awaitRows("SELECT t.n FROM asked a JOIN TABLE pairs t ON t._key.customer_id = a.id AND t._key.total = 4",
+		`{"n":1}`)
 }

@@ -47,8 +47,8 @@ func (c *chain) addTable() {
 			t.options = "group_expiry = " + interval(pick(500, 3000))
 		}
 	}
-	t.query = fmt.Sprintf("SELECT l.g, count(*) AS n, sum(l.v) AS v, count(DISTINCT l.v %% 7) AS d FROM %s GROUP BY %s%s",
-		from, group, pick("", " HAVING count(*) % 3 > 0"))
+	t.query = "SELECT l.g, count(*) AS n, sum(l.v) AS v, count(DISTINCT l.v % 7) AS d FROM " + from +
+		" GROUP BY " + group + pick("", " HAVING count(*) % 3 > 0")
 }
 
 func (c *chain) defineTable() {
@@ -135,6 +135,7 @@ func (s *site) readTable(topic string) ([]map[string]any, error) {
 
 // backUpWithin copies the log at some moment, and returns what goes back to that.
 func (w *world) backUpWithin(d time.Duration) (restore func()) {
+	w.main.createTopic("orders", 1) // which a site that has settled must not deny
 	w.main.settle()
 	time.Sleep(rand.N(d))
 	disk, index := pick(w.main.members...).backUp()
