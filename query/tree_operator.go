@@ -246,6 +246,7 @@ func (o *treeOperator) pass(b *block, row Row) {
 	switch {
 	case row.Lost != nil:
 		o.lose(row.Lost)
+	case b.next == nil && o.sinceMs == written:
 	case b.next == nil:
 		row.SinceMs = o.sinceMs
 		if !o.pushing { // so it is not taken for a row of the message at hand

@@ -61,6 +61,21 @@ func (o *treeOperator) Adopt(old Operator) {
 	}
 }
 
+// written is the SinceMs of a row that counts for those after it, but is not given.
+const written = math.MinInt64
+
+// MarkWritten keeps op from giving the rows that now wait for OVER, because another operator has given them.
+func MarkWritten(op Operator) {
+	tree, ok := op.(*treeOperator)
+	for i := 0; ok && i < len(tree.timed); i++ {
+		if over, ok := tree.timed[i].op.(*overOperator); ok {
+			for _, w := range over.waiting {
+				w.SinceMs = written
+			}
+		}
+	}
+}
+
 // Restore implements Operator.
 func (o *treeOperator) Restore([]byte) error { return errState }
 

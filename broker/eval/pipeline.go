@@ -311,7 +311,7 @@ func (r *Executor) follow() error {
 		return failPipe("its new definition cannot keep the open windows: %v", err)
 	}
 	if r.windows == nil && d.windows != nil {
-		r.wholeFromMs = pastUnread
+		r.wholeFromMs = r.pastFor(&d, nil)
 	}
 	d.op.Adopt(r.op)
 	r.watch = query.InputWatch{}
@@ -341,7 +341,7 @@ func (r *Executor) discard(watermarkMs []int64) error {
 		}
 		d.windows.StartAt(i, watermarkMs[i])
 	}
-	r.wholeFromMs, r.mustSave = r.pastOfDiscarded(watermarkMs), true
+	r.wholeFromMs, r.mustSave = r.pastFor(&d, watermarkMs), true
 	r.watch = query.InputWatch{}
 	r.use(d)
 	return nil

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ayder/broker/problem"
+	"ayder/engine"
 )
 
 func (f *store) statement(text string, topics ...string) *stepper {
@@ -73,6 +74,34 @@ func TestAPipelineHasNewSQLOnlyOnceEveryNodeKnowsIt(t *testing.T) {
 		_, err := NewPlan(&f.env, Definition{Into: "out", SQL: text}, nil)
 		if errors.Is(err, problem.NotUpgraded) != refused || (err != nil) != refused {
 			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+// The messages before the replacement have had their rows, and count for the later ones.
+func TestAFilterIsReplacedByAStatementWithOver(t *testing.T) {
+	const (
+		first = "SELECT id FROM l QUALIFY row_number() OVER (PARTITION BY id ORDER BY ts) = 1"
+		total = "SELECT count(*) OVER (ORDER BY ts) AS id FROM l"
+		late  = "CREATE PIPELINE out INTO out WITH (allowed_lateness = INTERVAL '1 second') AS "
+	)
+	for sql, want := range map[string]string{first: "3 4", late + first: "3", total: "4 5", late + total: "4 5"} {
+		for variant := range 4 {
+			f := newStore(t, 1, "l")
+			s := f.stage("out", "SELECT id FROM l", "l")
+			f.produceTo("l", 0, `{"id":1,"ts":100}`, `{"id":2,"ts":300}`, `{"id":2,"ts":200}`)
+			s.drain()
+			s.rows = nil
+			s.update(engine.PipelineUpdate{Text: []byte("{" + statement(sql) + "}"), Discard: variant&1 != 0})
+			f.produceTo("l", 0, `{"id":1,"ts":400}`, `{"id":3,"ts":500}`, `{"id":4,"ts":5000}`)
+			if variant&2 != 0 {
+				s.runWithRestarts()
+			}
+			s.drain()
+			got := strings.NewReplacer(`{"id":`, "", "}", "").Replace(strings.Join(s.rows, " "))
+			if got != want || s.lost != 0 {
+				t.Errorf("%s, variant %d: %q, %d lost", sql, variant, got, s.lost)
+			}
 		}
 	}
 }

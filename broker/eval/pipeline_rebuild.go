@@ -23,21 +23,23 @@ type rebuild struct {
 	wholeFromMs int64
 	incomplete  bool // messages of the open windows are gone
 	givenUp     bool // it reads none, because of damage
+	written     bool // its messages have had their rows
 }
 
 // wholeFromMs is one of these until the rebuild.
 const (
 	pastUnread  = math.MaxInt64  // the watermark says which messages it needs
 	pastDropped = pastUnread - 1 // it needs all that were read, because no window had closed yet
+	pastWritten = pastUnread - 2 // a definition without a state has written their rows, and the next needs them at once
 )
 
 var errRebuildEnded = errors.New("the pipeline has changed while it rebuilt its open windows")
 
 func (r *Executor) rebuildIsDue() bool {
 	switch {
-	case r.wholeFromMs < pastDropped || r.windows == nil:
+	case r.wholeFromMs < pastWritten || r.windows == nil:
 		return false
-	case r.wholeFromMs == pastDropped:
+	case r.wholeFromMs != pastUnread:
 		return true
 	case r.grouped:
 		return r.watermark() != nil
@@ -45,9 +47,12 @@ func (r *Executor) rebuildIsDue() bool {
 	return slices.Max(r.allLatest()) != noTime // a join's next message may already have a partner
 }
 
-// pastOfDiscarded is wholeFromMs for when the state that has these watermarks is discarded.
-func (r *Executor) pastOfDiscarded(watermarkMs []int64) int64 {
-	if r.windows == nil || r.wholeFromMs == pastUnread || r.startsAtLatest(0) || !slices.Contains(watermarkMs, noTime) {
+// pastFor is wholeFromMs for a definition that does not get the state, which has these watermarks.
+func (r *Executor) pastFor(d *definition, watermarkMs []int64) int64 {
+	switch stateless := r.windows == nil || r.wholeFromMs == pastWritten; {
+	case stateless && d.windows != nil && !d.grouped:
+		return pastWritten
+	case stateless, r.wholeFromMs == pastUnread, r.startsAtLatest(0), !slices.Contains(watermarkMs, noTime):
 		return pastUnread
 	}
 	return pastDropped
@@ -73,13 +78,23 @@ func (r *Executor) startsAtLatest(source int) bool {
 
 func (r *Executor) beginRebuild() error {
 	v := &rebuild{untilMs: r.watermarks(), latestMs: r.allLatest(), wholeFromMs: noTime}
+	v.written = r.wholeFromMs == pastWritten
+	for i := 0; v.written && i < len(r.sources); i++ {
+		ms, err := r.lastReadMs(&r.sources[i])
+		if err != nil && !errors.Is(err, problem.Damaged) { // which the rebuild meets too, and then gives up
+			return err
+		}
+		if ms != noTime {
+			v.untilMs[i], v.latestMs[i] = ms-r.windows.LatenessMs(), ms
+		}
+	}
 	lowestMs := int64(math.MaxInt64)
 	for i, ms := range v.untilMs {
 		if ms != noTime {
 			v.untilMs[i], lowestMs = ms+r.windows.LatenessMs(), min(lowestMs, ms)
 		}
 	}
-	if r.wholeFromMs == pastDropped {
+	if r.wholeFromMs == pastDropped || lowestMs == math.MaxInt64 {
 		lowestMs = noTime / 2 // before any time, with room to subtract
 	}
 	if err := r.startOver(v); err != nil {
@@ -98,6 +113,26 @@ func (r *Executor) beginRebuild() error {
 	v.incomplete = v.wholeFromMs > fromMs && (all || v.wholeFromMs > lowestMs)
 	r.dropPages()
 	return nil
+}
+
+// lastReadMs is the latest event time among the last messages that were read of a source, or noTime.
+func (r *Executor) lastReadMs(s *pipeSource) (int64, error) {
+	latestMs, presentMs := int64(noTime), int64(r.clockMs)+r.allowedLeadMs()
+	for _, c := range s.cursors {
+		from := max(c.read-min(c.read, mergeAheadMessages), min(c.partition.Floor(), c.read))
+		last := mergeCursor{extent: c.between(from, c.read, r.headers)}
+		pages := pager{fill: r.fill, clock: s.clock, most: mergeAheadMessages, bytes: scanPageBytes}
+		times, err := pages.nextTimes(&last)
+		if err != nil {
+			return noTime, err
+		}
+		for _, ms := range times {
+			if ms <= presentMs {
+				latestMs = max(latestMs, ms)
+			}
+		}
+	}
+	return latestMs, nil
 }
 
 // startOver gives a rebuild an empty state, and nothing to read yet.
@@ -249,6 +284,9 @@ func (r *Executor) endRebuild() error {
 			r.windows.StartAt(i, v.latestMs[i])
 		}
 	}
+	if v.written {
+		query.MarkWritten(r.op)
+	}
 	if v.incomplete {
 		r.lostInReplay++
 		r.env.Logger.Warn("pipeline cannot rebuild its open windows, because their messages are gone",
@@ -262,7 +300,7 @@ func (r *Executor) endRebuild() error {
 
 // partWarning says which rows are withheld.
 func (r *Executor) partWarning() []string {
-	if r.windows == nil || r.wholeFromMs == noTime || r.wholeFromMs >= pastDropped || r.lost == 0 {
+	if r.windows == nil || r.wholeFromMs == noTime || r.wholeFromMs >= pastWritten || r.lost == 0 {
 		return nil
 	}
 	return []string{fmt.Sprintf("rows that need messages from before %s are not written, and count as lost: "+
