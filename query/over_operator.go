@@ -233,6 +233,23 @@ func (o *overOperator) Rewind(_ int, ms int64) {
 // Reach implements Windowed.
 func (o *overOperator) Reach(ms int64) int64 { return ms }
 
+// rowTimes takes those of the rows that it has yet to get, and how far its watermark is behind the statement's. The
+// rows that wait for that can be so much older, except in the time that they wait by.
+func (o *overOperator) rowTimes(in RowTimes, behindMs int64) RowTimes {
+	if _, waits := o.NextDue(0); !waits || behindMs <= 0 {
+		return in
+	}
+	own, _ := timeName(o.OrderBy[0].Expr)
+	out := RowTimes{map[string]int64{}, in.OtherMs - behindMs}
+	for name, ms := range in.Of {
+		if name != own {
+			ms -= behindMs
+		}
+		out.Of[name] = ms
+	}
+	return out
+}
+
 // NeedsFrom implements Windowed. A partition that never rests has all its rows in its results.
 func (o *overOperator) NeedsFrom(watermarkMs int64) (int64, bool) {
 	if o.seen == nil {

@@ -186,8 +186,8 @@ func (b *block) rowTimes(watermarkMs int64, ofStream func(int) RowTimes) (t RowT
 			t = t.Lowest(input.rowTimes(watermarkMs, ofStream))
 		}
 	}
-	if b.Over != nil {
-		return t
+	if over, ok := b.op.(*overOperator); ok {
+		return over.rowTimes(t, watermarkMs-b.watermarkAt(watermarkMs))
 	}
 	return PassTimes(b.op, t)
 }

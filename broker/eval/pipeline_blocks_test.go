@@ -105,3 +105,21 @@ func TestAFilterIsReplacedByAStatementWithOver(t *testing.T) {
 		}
 	}
 }
+
+// A pair waits for OVER until the watermark has passed the interval, and so is older than those that are to come.
+func TestAWindowWaitsForThePairsThatOverHolds(t *testing.T) {
+	for _, time := range []string{"_time", "paid", "ordered"} {
+		f := newStore(t, 1, "l", "r", "mid")
+		pairs := f.stage("mid", `SELECT l.ts AS ordered, r.ts AS paid, row_number() OVER (ORDER BY l.ts) AS n
+			FROM l JOIN r ON r.id = l.id AND r.ts BETWEEN l.ts AND l.ts + INTERVAL '50 milliseconds'`, "l", "r")
+		counts := f.stage("out", strings.Replace(perTenMs, "(ts", "("+time, 1), "mid")
+		for ms := 0; ms < 200; ms += 5 {
+			f.produceTo("l", 0, timed(ms, ms+5)...)
+			f.produceTo("r", 0, timed(ms, ms+5)...)
+			drainAll(pairs, counts)
+		}
+		if want := slices.Repeat([]string{`{"n":10}`}, 14); !slices.Equal(counts.rows, want) {
+			t.Errorf("%s: %d late, %q", time, counts.counts.Late, counts.rows)
+		}
+	}
+}
