@@ -11,11 +11,15 @@ type layoutField PathTree
 
 func (f *layoutField) Wanted() bool { return f.Here != nil }
 
-func (f *layoutField) Child(name []byte) jsonscan.Field {
-	if child := (*PathTree)(f).Member(name); child != nil {
-		return (*layoutField)(child)
+func (f *layoutField) Member(name []byte) jsonscan.Field { return asField((*PathTree)(f).Member(name)) }
+
+func (f *layoutField) Element(i int) jsonscan.Field { return asField((*PathTree)(f).Element(i)) }
+
+func asField(n *PathTree) jsonscan.Field {
+	if n == nil {
+		return nil
 	}
-	return nil
+	return (*layoutField)(n)
 }
 
 // match decodes a message if it has the layout of earlier ones. The usual values are made in place, because copying

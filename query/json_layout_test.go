@@ -64,6 +64,18 @@ func TestLayoutFindsWhatTheParserFinds(t *testing.T) {
 	}
 }
 
+// SQL's [1] is the first element of an array, but the member "1" of an object.
+func TestLayoutFollowsSubscripts(t *testing.T) {
+	paths := []Path{{"a", subscriptMark + "0"}, {"a", subscriptMark + "1", "b"}}
+	d := JSONFormat().NewDecoder(paths).(*jsonDecoder)
+	for _, text := range []string{`{"a":[1,{"b":2},{"b":3}]}`, `{"a":{"0":0,"1":1,"2":{"b":2}}}`, `{"a":[1]}`} {
+		d.layout.Learn(&d.scan, []byte(text))
+		if !checkLayout(t, d, paths, []byte(text)) {
+			t.Errorf("%s does not match", text)
+		}
+	}
+}
+
 func TestMessagesThatAreAlikeAreNotParsed(t *testing.T) {
 	paths := parsePaths(t, "amount", "items.1.sku")
 	d := JSONFormat().NewDecoder(paths).(*jsonDecoder)

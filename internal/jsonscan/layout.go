@@ -26,8 +26,9 @@ type Layout struct {
 
 // Field is a node in a tree of paths. It is comparable.
 type Field interface {
-	// Child returns the member of this name, or the element if the name is an index; nil if no path leads there.
-	Child(name []byte) Field
+	// Member and Element return nil if no path leads there.
+	Member(name []byte) Field
+	Element(index int) Field
 	// Wanted reports whether a path ends here. Match then finds the whole value, and not what is inside.
 	Wanted() bool
 }

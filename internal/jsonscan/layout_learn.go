@@ -69,18 +69,16 @@ func (x *lesson) container(i int, at int32, f Field, depth int) int {
 	b, isObject := x.b, x.b[i] == '{'
 	i = SkipSpace(b, i+1)
 	for index := 0; !x.full && b[i] != '}' && b[i] != ']'; index++ {
-		var written, name []byte
+		var written []byte
+		var child Field
 		if isObject {
 			written = b[i:skipString(b, i+1)]
-			name = AppendText(nil, written[1:len(written)-1])
 			i = skipName(b, i)
+			if f != nil {
+				child = f.Member(AppendText(nil, written[1:len(written)-1]))
+			}
 		} else if f != nil {
-			name = strconv.AppendInt(nil, int64(index), 10)
-			written = name
-		}
-		var child Field
-		if f != nil {
-			child = f.Child(name)
+			written, child = strconv.AppendInt(nil, int64(index), 10), f.Element(index)
 		}
 		if i = SkipSpace(b, x.value(i, x.placeOf(at, written), child, depth)); !x.full && b[i] == ',' {
 			i = SkipSpace(b, i+1)

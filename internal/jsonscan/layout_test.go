@@ -13,7 +13,9 @@ type pathField string
 
 func (f pathField) Wanted() bool { return strings.Contains(string(f), ".w") }
 
-func (f pathField) Child(name []byte) Field {
+func (f pathField) Element(index int) Field { return f.Member(fmt.Append(nil, index)) }
+
+func (f pathField) Member(name []byte) Field {
 	if !slices.Contains([]string{"w", "p", "1"}, string(name)) {
 		return nil
 	}
