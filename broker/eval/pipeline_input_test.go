@@ -103,6 +103,17 @@ func TestAPipelineKeepsKeysAndPassesDeletionsToACompactedTopic(t *testing.T) {
 	}
 }
 
+func TestADeletionReachesACompactedTopicThroughAnyBranchOfAUnion(t *testing.T) {
+	f := newTableStore(t)
+	first := f.stage("out", "SELECT * FROM l", "l")
+	second := f.stage("t", "SELECT * FROM dead UNION ALL SELECT * FROM out", "dead", "out")
+	f.send("l", "k", `{"v":1}`, "k", "")
+	drainAll(first, second)
+	if want := []string{`{"v":1}`, ""}; !slices.Equal(second.rows, want) {
+		t.Errorf("%q", second.rows)
+	}
+}
+
 func TestLookupsDecodeKeysFromALoggedStepOn(t *testing.T) {
 	f, upgraded := newTableStore(t), false
 	f.env.Upgraded = func() bool { return upgraded }

@@ -3,6 +3,7 @@ package eval
 import (
 	"slices"
 
+	"ayder/engine"
 	"ayder/internal/record"
 )
 
@@ -26,12 +27,21 @@ func (r *Executor) leadsToCompacted() bool {
 		}
 		for _, p := range e.Pipelines() {
 			spec := p.Spec()
-			if reads, _ := e.PipelineReads(spec, 0, topic); !reads || slices.Contains(outputs, spec.Into) {
+			if !readsAnywhere(e, spec, topic) || slices.Contains(outputs, spec.Into) {
 				continue
 			}
 			if plan, err := ReadPlan(spec.Text); err == nil && !plan.Remembers() {
 				outputs = append(outputs, spec.Into)
 			}
+		}
+	}
+	return false
+}
+
+func readsAnywhere(e *engine.Engine, spec *engine.PipelineSpec, t *engine.Topic) bool {
+	for source := range spec.Inputs {
+		if PipelineReads(e, spec, source, t) {
+			return true
 		}
 	}
 	return false
