@@ -173,6 +173,11 @@ func (s *Select) HasWindows() bool {
 	return slices.ContainsFunc(s.Blocks(), func(b *Select) bool { return b.Window != nil })
 }
 
+// HasOver reports whether any block has a function with OVER.
+func (s *Select) HasOver() bool {
+	return slices.ContainsFunc(s.Blocks(), func(b *Select) bool { return b.Over != nil })
+}
+
 // HasKeys reports whether a row of a pipeline can have a key.
 func (s *Select) HasKeys() bool {
 	switch {

@@ -87,6 +87,7 @@ type definition struct {
 	schemaBytes int
 	remembers   bool
 	grouped     bool // it has windows
+	over        bool // it has a function with OVER
 	headers     bool // it reads them
 	sql         bool
 	keysByValue bool // see query.Program.KeysByValue
@@ -239,6 +240,7 @@ func (r *Executor) compile(revision uint32, text []byte) (d definition, _ error)
 	case p.statement != nil:
 		d.times, d.sql = p.statement.Select.TimeOptions, true
 		d.keysByValue, d.headers = p.statement.Select.KeysByValue(), p.statement.Select.ReadsHeaders()
+		d.over = p.statement.Select.HasOver()
 		d.metered, _ = d.op.(query.Metered)
 	case p.query != nil:
 		d.times, d.headers = p.query.TimeOptions(), p.query.Filter.ReadsHeaders()

@@ -81,7 +81,7 @@ func TestAPipelineHasNewSQLOnlyOnceEveryNodeKnowsIt(t *testing.T) {
 // The messages before the replacement have had their rows, and count for the later ones.
 func TestAFilterIsReplacedByAStatementWithOver(t *testing.T) {
 	const (
-		first = "SELECT id FROM l QUALIFY row_number() OVER (PARTITION BY id ORDER BY ts) = 1"
+		first = firstOfEachID
 		total = "SELECT count(*) OVER (ORDER BY ts) AS id FROM l"
 		late  = "CREATE PIPELINE out INTO out WITH (allowed_lateness = INTERVAL '1 second') AS "
 	)
@@ -103,6 +103,42 @@ func TestAFilterIsReplacedByAStatementWithOver(t *testing.T) {
 				t.Errorf("%s, variant %d: %q, %d lost", sql, variant, got, s.lost)
 			}
 		}
+	}
+}
+
+const firstOfEachID = "SELECT id FROM l QUALIFY row_number() OVER (PARTITION BY id ORDER BY ts) = 1"
+
+// The old watermark says nothing about which of the new times have had their rows.
+func TestOverGetsAnotherTimeAndRepeatsNoRow(t *testing.T) {
+	for _, restart := range []bool{false, true} {
+		f := newStore(t, 1, "l")
+		s := f.stage("out", firstOfEachID, "l")
+		f.produceTo("l", 0, timed(1, 3)...)
+		s.drain()
+		s.replaceBy(strings.Replace(firstOfEachID, "BY ts", "BY _time", 1))
+		if restart {
+			s.restart()
+		}
+		f.produceTo("l", 0, timed(2, 4)...)
+		s.drain()
+		if fmt.Sprint(s.rows) != `[{"id":1} {"id":2} {"id":3}]` {
+			t.Errorf("restart %v: %q", restart, s.rows)
+		}
+	}
+}
+
+func TestARebuildSaysThatOverHasForgottenDeletedMessages(t *testing.T) {
+	f := newStore(t, 1, "l")
+	s := f.stage("out", firstOfEachID, "l")
+	f.produceTo("l", 0, timed(1, 4)...)
+	s.drain()
+	f.deleteBefore("l", 1)
+	s.replaceBy(firstOfEachID)
+	f.produceTo("l", 0, timed(1, 4)...)
+	s.drain()
+	report, _ := s.Report()
+	if len(s.rows) != 4 || !strings.Contains(fmt.Sprint(report.Counts.Warnings), "OVER has forgotten") {
+		t.Errorf("%q, %q", s.rows, report.Counts.Warnings)
 	}
 }
 

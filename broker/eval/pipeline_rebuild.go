@@ -30,7 +30,7 @@ type rebuild struct {
 const (
 	pastUnread  = math.MaxInt64  // the watermark says which messages it needs
 	pastDropped = pastUnread - 1 // it needs all that were read, because no window had closed yet
-	pastWritten = pastUnread - 2 // a definition without a state has written their rows, and the next needs them at once
+	pastWritten = pastUnread - 2 // all that were read have had their rows, and give the watermark
 )
 
 var errRebuildEnded = errors.New("the pipeline has changed while it rebuilt its open windows")
@@ -50,12 +50,23 @@ func (r *Executor) rebuildIsDue() bool {
 // pastFor is wholeFromMs for a definition that does not get the state, which has these watermarks.
 func (r *Executor) pastFor(d *definition, watermarkMs []int64) int64 {
 	switch stateless := r.windows == nil || r.wholeFromMs == pastWritten; {
-	case stateless && d.windows != nil && !d.grouped:
+	case d.windows != nil && !d.grouped && (stateless || (d.over && !r.grouped && !r.hasTimesOf(d))):
 		return pastWritten
 	case stateless, r.wholeFromMs == pastUnread, r.startsAtLatest(0), !slices.Contains(watermarkMs, noTime):
 		return pastUnread
 	}
 	return pastDropped
+}
+
+// hasTimesOf reports whether the watermarks of the running definition mean the same in d.
+func (r *Executor) hasTimesOf(d *definition) bool {
+	for i := range r.sources {
+		was, _ := r.windows.TimeName(i)
+		if now, _ := d.windows.TimeName(i); now != was {
+			return false
+		}
+	}
+	return true
 }
 
 // beforeFirstRow limits the first time that a source gets while a rebuild waits for a watermark. The rows that it would
@@ -303,8 +314,13 @@ func (r *Executor) partWarning() []string {
 	if r.windows == nil || r.wholeFromMs == noTime || r.wholeFromMs >= pastWritten || r.lost == 0 {
 		return nil
 	}
+	before := time.UnixMilli(r.wholeFromMs).UTC().Format(timeLayout)
+	if r.over {
+		return []string{fmt.Sprintf("OVER has forgotten messages from before %s, which could not be read again: "+
+			"their duplicates pass, and its results lack them. Windows and joins that need them count as lost", before)}
+	}
 	return []string{fmt.Sprintf("rows that need messages from before %s are not written, and count as lost: "+
-		"those messages could not be read again", time.UnixMilli(r.wholeFromMs).UTC().Format(timeLayout))}
+		"those messages could not be read again", before)}
 }
 
 const timeLayout = "2006-01-02T15:04:05.000Z"

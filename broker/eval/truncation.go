@@ -2,7 +2,6 @@ package eval
 
 import (
 	"fmt"
-	"slices"
 
 	"ayder/broker/problem"
 	"ayder/query"
@@ -38,7 +37,7 @@ func smallerSelect(s *query.Select, by string) string {
 	switch {
 	case by == "output":
 		return "a larger one is streamed, which needs HTTP/1.1 in the client and in every proxy"
-	case slices.ContainsFunc(s.Blocks(), func(b *query.Select) bool { return b.Over != nil }):
+	case s.HasOver():
 		return "OVER sorts all its rows, so narrow WHERE before it, select fewer columns, or run it as a pipeline"
 	case len(s.Blocks()) > 1:
 		return "make fewer groups, join within shorter intervals, leave out ORDER BY, or narrow WHERE in the subqueries"
