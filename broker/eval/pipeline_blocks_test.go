@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ayder/broker/problem"
+	"ayder/engine"
 )
 
 func (f *store) statement(text string, topics ...string) *stepper {
@@ -74,6 +75,88 @@ func TestAPipelineHasNewSQLOnlyOnceEveryNodeKnowsIt(t *testing.T) {
 		_, err := NewPlan(&f.env, Definition{Into: "out", SQL: text}, nil)
 		if errors.Is(err, problem.NotUpgraded) != refused || (err != nil) != refused {
 			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+// The messages before the replacement have had their rows, and count for the later ones.
+func TestAFilterIsReplacedByAStatementWithOver(t *testing.T) {
+	const (
+		first = firstOfEachID
+		total = "SELECT count(*) OVER (ORDER BY ts) AS id FROM l"
+		late  = "CREATE PIPELINE out INTO out WITH (allowed_lateness = INTERVAL '1 second') AS "
+	)
+	for sql, want := range map[string]string{first: "3 4", late + first: "3", total: "4 5", late + total: "4 5"} {
+		for variant := range 4 {
+			f := newStore(t, 1, "l")
+			s := f.stage("out", "SELECT id FROM l", "l")
+			f.produceTo("l", 0, `{"id":1,"ts":100}`, `{"id":2,"ts":300}`, `{"id":2,"ts":200}`)
+			s.drain()
+			s.rows = nil
+			s.update(engine.PipelineUpdate{Text: []byte("{" + statement(sql) + "}"), Discard: variant&1 != 0})
+			f.produceTo("l", 0, `{"id":1,"ts":400}`, `{"id":3,"ts":500}`, `{"id":4,"ts":5000}`)
+			if variant&2 != 0 {
+				s.runWithRestarts()
+			}
+			s.drain()
+			got := strings.NewReplacer(`{"id":`, "", "}", "").Replace(strings.Join(s.rows, " "))
+			if got != want || s.lost != 0 {
+				t.Errorf("%s, variant %d: %q, %d lost", sql, variant, got, s.lost)
+			}
+		}
+	}
+}
+
+const firstOfEachID = "SELECT id FROM l QUALIFY row_number() OVER (PARTITION BY id ORDER BY ts) = 1"
+
+// The old watermark says nothing about which of the new times have had their rows.
+func TestOverGetsAnotherTimeAndRepeatsNoRow(t *testing.T) {
+	for _, restart := range []bool{false, true} {
+		f := newStore(t, 1, "l")
+		s := f.stage("out", firstOfEachID, "l")
+		f.produceTo("l", 0, timed(1, 3)...)
+		s.drain()
+		s.replaceBy(strings.Replace(firstOfEachID, "BY ts", "BY _time", 1))
+		if restart {
+			s.restart()
+		}
+		f.produceTo("l", 0, timed(2, 4)...)
+		s.drain()
+		if fmt.Sprint(s.rows) != `[{"id":1} {"id":2} {"id":3}]` {
+			t.Errorf("restart %v: %q", restart, s.rows)
+		}
+	}
+}
+
+func TestARebuildSaysThatOverHasForgottenDeletedMessages(t *testing.T) {
+	f := newStore(t, 1, "l")
+	s := f.stage("out", firstOfEachID, "l")
+	f.produceTo("l", 0, timed(1, 4)...)
+	s.drain()
+	f.deleteBefore("l", 1)
+	s.replaceBy(firstOfEachID)
+	f.produceTo("l", 0, timed(1, 4)...)
+	s.drain()
+	report, _ := s.Report()
+	if len(s.rows) != 4 || !strings.Contains(fmt.Sprint(report.Counts.Warnings), "OVER has forgotten") {
+		t.Errorf("%q, %q", s.rows, report.Counts.Warnings)
+	}
+}
+
+// A pair waits for OVER until the watermark has passed the interval, and so is older than those that are to come.
+func TestAWindowWaitsForThePairsThatOverHolds(t *testing.T) {
+	for _, time := range []string{"_time", "paid", "ordered"} {
+		f := newStore(t, 1, "l", "r", "mid")
+		pairs := f.stage("mid", `SELECT l.ts AS ordered, r.ts AS paid, row_number() OVER (ORDER BY l.ts) AS n
+			FROM l JOIN r ON r.id = l.id AND r.ts BETWEEN l.ts AND l.ts + INTERVAL '50 milliseconds'`, "l", "r")
+		counts := f.stage("out", strings.Replace(perTenMs, "(ts", "("+time, 1), "mid")
+		for ms := 0; ms < 200; ms += 5 {
+			f.produceTo("l", 0, timed(ms, ms+5)...)
+			f.produceTo("r", 0, timed(ms, ms+5)...)
+			drainAll(pairs, counts)
+		}
+		if want := slices.Repeat([]string{`{"n":10}`}, 14); !slices.Equal(counts.rows, want) {
+			t.Errorf("%s: %d late, %q", time, counts.counts.Late, counts.rows)
 		}
 	}
 }
