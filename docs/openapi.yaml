@@ -4498,8 +4498,8 @@ components:
       description: |
         a `SELECT`, which needs `into` and a name beside it, or a whole `CREATE PIPELINE`, with which the other members must agree.
         One that aggregates without a window, or has `emit = 'changes'`, updates a live table: `into` is created as a compacted
-        topic, and an existing one that is not gets 409 `compaction_conflict`. Replacing its groups or aggregates gets 409
-        `pipeline_conflict`. `/docs/reference-pipelines` has the keys and times of its rows
+        topic, and an existing one that is not gets 409 `compaction_conflict`. Replacing its groups, aggregates or
+        `group_expiry` gets 409 `pipeline_conflict`. `/docs/reference-pipelines` has the keys and times of its rows
     SQLResult:
       type: object
       required: [ok]

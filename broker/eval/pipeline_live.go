@@ -14,7 +14,7 @@ import (
 
 // changed reports whether the table lacks changes that may be written.
 func (r *Executor) changed() bool {
-	return r.updater != nil && r.rebuild == nil && r.wholeFromMs < pastDropped && r.updater.Changed()
+	return r.updater != nil && r.rebuild == nil && r.wholeFromMs < pastWritten && r.updater.Changed()
 }
 
 // update writes changes if they are due, and reports whether they were. It waits for a step without other rows, which
