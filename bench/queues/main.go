@@ -1,8 +1,9 @@
 // Command queues measures queue groups on real servers.
 //
-//	queues rate     take and acknowledge beside synced produce, NATS and Redis
-//	queues push     pushes a second beside a pulling worker, and the time from produce to arrival
-//	queues hanging  that time for thousands of receivers, while a fifth of them hang
+//	queues rate      take and acknowledge beside synced produce, NATS and Redis
+//	queues dispatch  the processor time for a job by priority and fairly, beside the default
+//	queues push      pushes a second beside a pulling worker, and the time from produce to arrival
+//	queues hanging   that time for thousands of receivers, while a fifth of them hang
 package main
 
 import (
@@ -43,9 +44,12 @@ func run(args []string, out io.Writer) (err error) {
 	parts := map[string]struct {
 		run          func(*config) error
 		jobs, rounds int
-	}{"rate": {rate, 100_000, 5}, "push": {push, 50_000, 5}, "hanging": {hanging, 6000, 1}}
+	}{
+		"rate": {rate, 100_000, 5}, "dispatch": {dispatch, 100_000, 5}, "push": {push, 50_000, 5},
+		"hanging": {hanging, 6000, 1},
+	}
 	if len(args) == 0 || parts[args[0]].run == nil {
-		return errors.New("usage: queues rate|push|hanging [flags] [-- flags of ayder]")
+		return errors.New("usage: queues rate|dispatch|push|hanging [flags] [-- flags of ayder]")
 	}
 	c, part := &config{out: out, facts: result.Facts{}}, parts[args[0]]
 	f := flag.NewFlagSet("queues "+args[0], flag.ContinueOnError)

@@ -23,8 +23,10 @@ func dial(addr string) (*wire, error) {
 	return &wire{c}, err
 }
 
-func (w *wire) post(path, query, body string) []byte {
-	w.Send("POST ", path, query, " HTTP/1.1\r\nHost: x\r\n"+testkit.DevToken+"Content-Length: ",
+func (w *wire) post(path, query, body string) []byte { return w.call("POST ", path, query, body) }
+
+func (w *wire) call(method, path, query, body string) []byte {
+	w.Send(method, path, query, " HTTP/1.1\r\nHost: x\r\n"+testkit.DevToken+"Content-Length: ",
 		strconv.Itoa(len(body)),
 		"\r\n\r\n", body)
 	answer := w.HTTPBody()
@@ -63,18 +65,20 @@ func fillAyder(addr string, jobs int) ([]*contender, error) {
 			return w.Err
 		}, nil
 	}
-	combined := func(w *wire, group string, _ int) (func() error, error) {
-		take, query := "/broker/queues/jobs/"+group+"-combined/take", ""
-		return func() error {
-			query = "?ack=" + w.take(take, query)
-			return w.Err
-		}, nil
-	}
 	return []*contender{
 		{name: "Ayder, produce", addr: addr, connect: produce},
 		{name: "Ayder, take and ack", addr: addr, connect: work},
-		{name: "Ayder, take?ack=", addr: addr, connect: combined},
+		{name: "Ayder, take?ack=", addr: addr, connect: takeAndAck},
 	}, w.Err
+}
+
+// takeAndAck does both in one request.
+func takeAndAck(w *wire, group string, _ int) (func() error, error) {
+	take, query := "/broker/queues/jobs/"+group+"-combined/take", ""
+	return func() error {
+		query = "?ack=" + w.take(take, query)
+		return w.Err
+	}, nil
 }
 
 // resp reads an answer of Redis and appends its strings and numbers.

@@ -18,6 +18,7 @@ func TestEveryPartRuns(t *testing.T) {
 	redis, _ := exec.LookPath("redis-server")
 	for want, args := range map[string][]string{
 		"take and ack": {"rate", "-jobs=500", "-rounds=1", "-nats=" + nats, "-redis=" + redis},
+		"÷ batched":    {"dispatch", "-jobs=500", "-rounds=1"},
 		"Push ÷ pull":  {"push", "-jobs=500", "-rounds=1"},
 		"none hangs":   {"hanging", "-jobs=20", "-endpoints=10", "-d=100ms"},
 	} {
