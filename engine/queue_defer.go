@@ -153,8 +153,11 @@ func (d *Dispatcher) deferDelayed(l *lane, ref QueueRef, messages, dueMs uint64)
 	before := l.delayed.block(ref.Offset)
 	d.change(queueChange{kind: changeDeferDelayed, ref: ref, n: messages, to: d.dateOf(dueMs)})
 	d.scheduleBlock(l, ref.Offset, min(before.dueMs, dueMs))
-	if s := d.scans[l.stream]; s != nil && blockStart(s.delayed.at) == before.first {
-		s.delayed.restMs = min(s.delayed.restMs, dueMs)
+	scans := &d.scansOf(l.stream).delayed
+	for i, s := range scans {
+		if blockStart(s.at) == before.first {
+			scans[i].restMs = min(s.restMs, dueMs)
+		}
 	}
 }
 

@@ -75,7 +75,9 @@ func (d *Dispatcher) scheduleBlocksByDate() {
 		return
 	}
 	for _, s := range d.scans {
-		s.delayed.at = blockStart(s.delayed.at)
+		for i := range s.delayed {
+			s.delayed[i].at = blockStart(s.delayed[i].at)
+		}
 	}
 	visit := func(ref QueueRef, j job) {
 		if b := blockOf(j); b.dueMs != b.dateMs {

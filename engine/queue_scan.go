@@ -10,7 +10,9 @@ import (
 // laneScans are the leader's searches for the deferred messages of a partition. Takes carry them on, message by
 // message. They are not logged, so a new leader begins them again.
 type laneScans struct {
-	delayed delayedScan
+	// The second goes on while the first waits for the tier store. A block may take several reads, so the first must
+	// keep its place.
+	delayed [2]delayedScan
 	blocked blockedScan
 
 	trails  map[uint64]*trail // by key
@@ -54,12 +56,20 @@ func (d *Dispatcher) scansOf(stream record.Stream) *laneScans {
 	return s
 }
 
+func (d *Dispatcher) delayedScanOf(l *lane) *delayedScan {
+	s := d.scansOf(l.stream)
+	if d.passesOver(l, SourceDelayed) {
+		return &s.delayed[1]
+	}
+	return &s.delayed[0]
+}
+
 // nextDelayed returns a deferred message that may be due.
 func (d *Dispatcher) nextDelayed(l *lane, nowMs uint64) (offset uint64, ok bool) {
 	if l.delayed.dueMs() > nowMs {
 		return 0, false
 	}
-	s, floor := &d.scansOf(l.stream).delayed, d.delayedFloor(l)
+	s, floor := d.delayedScanOf(l), d.delayedFloor(l)
 	if s.at != blockStart(s.at) {
 		if rest := l.delayed.block(s.at).cut(s.at, math.MaxUint64); rest.mask != 0 && s.at >= floor {
 			return rest.lowest(), true
@@ -84,7 +94,7 @@ func (d *Dispatcher) delayedFloor(l *lane) uint64 {
 }
 
 func (d *Dispatcher) passDelayed(l *lane, offset uint64, messages iter.Seq[QueueMessage], nowMs uint64) (next uint64) {
-	s, rest := &d.scans[l.stream].delayed, l.delayed.block(offset)
+	s, rest := d.delayedScanOf(l), l.delayed.block(offset)
 	next = offset
 	for m := range messages {
 		if rest.has(next) {
@@ -106,7 +116,7 @@ func (d *Dispatcher) passDelayed(l *lane, offset uint64, messages iter.Seq[Queue
 
 // advanceDelayed notes that the scan has seen its block up to an offset. Once that is all, the block gets a new date.
 func (d *Dispatcher) advanceDelayed(l *lane, next uint64) {
-	s, b := &d.scans[l.stream].delayed, l.delayed.block(next-1)
+	s, b := d.delayedScanOf(l), l.delayed.block(next-1)
 	if b.cut(next, math.MaxUint64).mask != 0 {
 		s.at = next
 		return
