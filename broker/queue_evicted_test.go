@@ -105,6 +105,16 @@ func (g *evictedQueue) take(limit int) (all []Receipt) {
 	return all
 }
 
+func (g *evictedQueue) release(all []Receipt) {
+	g.onQueue(func(q *Queue) (*record.Batch, error) {
+		return q.change(engine.QueueChangesBytes(len(all), 0), func(d *engine.Dispatcher, nowMs uint64) {
+			for _, r := range all {
+				d.ApplyVerdict(r.Receipt, engine.Verdict{Kind: engine.Release}, nowMs)
+			}
+		})
+	})
+}
+
 // mustGive demands a job of partition 0 from one of a few takes.
 func (g *evictedQueue) mustGive(offset uint64, take func() []Receipt) {
 	g.t.Helper()
@@ -129,4 +139,23 @@ func TestAnEvictedDelayedJobComesFromBehindALargeMessage(t *testing.T) {
 	g.evict(3)
 	g.passed.Add(int64(time.Hour))
 	g.mustGive(2, func() []Receipt { return g.take(1) })
+}
+
+func TestAnEvictedRetryGetsItsTurnAmongLocalOnes(t *testing.T) {
+	g := newEvictedQueue(t, engine.DispatchFair, 3)
+	for partition := range uint32(3) {
+		g.add(partition, 1, 1, 0)
+	}
+	held := g.take(3)
+	g.evict(1)
+	g.release(held[:2])
+	held = held[2:]
+	g.mustGive(0, func() (jobs []Receipt) {
+		for range 2 { // the second job is not yet due when the store is asked
+			job := g.take(1)
+			g.release(held)
+			held, jobs = job, append(jobs, job...)
+		}
+		return jobs
+	})
 }

@@ -16,11 +16,11 @@ import (
 type queueMessages struct {
 	ahead    map[engine.QueueSource]*readAheadRows // they outlast the turns of other partitions
 	unused   *readAheadRows                        // only its buffer
-	due      map[engine.QueueRef]copiedRow
-	dueBytes int
-	fromDisk bool // some of these were read from there
-	loading  bool // a worker reads from the disk
-	bytes    int  // of all these
+	due      dueRows
+	fetched  map[record.Stream]dueRows // due jobs from the tier store, which must last until their partition's turn
+	fromDisk bool                      // some of these were read from there
+	loading  bool                      // a worker reads from the disk
+	bytes    int                       // of all these
 	reader   seekingReader
 
 	message  record.Record
@@ -58,14 +58,50 @@ func (q *Queue) countMessages(bytes int) {
 	q.loop.queues.readAheadBytes += bytes
 }
 
-// keepDue replaces the messages of due jobs.
-func (q *Queue) keepDue(due map[engine.QueueRef]copiedRow) {
-	c, size := &q.messages, 0
-	for _, m := range due {
-		size += len(m.encoded) + len(m.whole)
+// dueRows are the messages of jobs that are due.
+type dueRows map[engine.QueueRef]copiedRow
+
+func (m copiedRow) size() int { return len(m.encoded) + len(m.whole) }
+
+func (rows dueRows) size() (bytes int) {
+	for _, m := range rows {
+		bytes += m.size()
 	}
-	q.countMessages(size - c.dueBytes)
-	c.due, c.dueBytes = due, size
+	return bytes
+}
+
+// keepDue replaces those that are not from the tier store.
+func (q *Queue) keepDue(due dueRows) {
+	q.countMessages(due.size() - q.messages.due.size())
+	q.messages.due = due
+}
+
+// keepFetched replaces those of a partition that are.
+func (q *Queue) keepFetched(stream record.Stream, due dueRows) {
+	c := &q.messages
+	if c.fetched == nil {
+		c.fetched = map[record.Stream]dueRows{}
+	}
+	q.countMessages(due.size() - c.fetched[stream].size())
+	c.fetched[stream] = due
+}
+
+// dropFetched frees the message of a job that was offered, if it is from the tier store.
+func (q *Queue) dropFetched(ref engine.QueueRef) {
+	rows := q.messages.fetched[ref.Stream]
+	q.countMessages(-rows[ref].size())
+	delete(rows, ref)
+	if len(rows) == 0 {
+		delete(q.messages.fetched, ref.Stream)
+	}
+}
+
+// findDue returns a due job's message that was read ahead, or nil.
+func (c *queueMessages) findDue(ref engine.QueueRef) *record.Record {
+	if row, ok := c.fetched[ref.Stream][ref]; ok {
+		return c.decode(row)
+	}
+	return c.decode(c.due[ref])
 }
 
 func (q *Queue) forgetMessages() {
@@ -104,7 +140,7 @@ func (q *Queue) message(
 	c := &q.messages
 	c.reader.Reader = q.loop.reader
 	if from.Source == engine.SourceJobs {
-		m = c.decode(c.due[ref])
+		m = c.findDue(ref)
 	} else {
 		m = c.find(from, ref.Offset)
 	}
@@ -113,12 +149,12 @@ func (q *Queue) message(
 		return nil, q.loadEvicted(ref, from, nowMs)
 	case m != nil:
 	case from.Source == engine.SourceJobs:
-		var due map[engine.QueueRef]copiedRow
+		var due dueRows
 		others := q.group.Dispatcher().Due(nowMs, min(wanted, engine.QueueRunMax))
 		due, err = q.loop.broker.readSome(&c.reader, others, false)
 		if m = c.decode(due[ref]); m != nil {
 			q.keepDue(due)
-			q.loop.queues.countCopy(c.dueBytes)
+			q.loop.queues.countCopy(due.size())
 		}
 	case !c.loading:
 		var ranges [queueReadRanges]engine.Range
@@ -173,7 +209,7 @@ func (q *Queue) load(ref engine.QueueRef, from engine.QueueSource, nowMs uint64)
 func (q *Queue) startLoad(ref engine.QueueRef, from engine.QueueSource, nowMs uint64, done func(error)) error {
 	b, evicted := q.loop.broker, q.isEvicted(ref)
 	ahead := readAheadRows{at: ref}
-	var due map[engine.QueueRef]copiedRow
+	var due dueRows
 	wanted, size := q.appendWanted(nil, ref, from.Source, queueLoadRanges, nowMs), q.sizeOfRead(true)
 	end := wanted[len(wanted)-1].Next
 	cost := q.loop.broker.ReadCost(ref.Stream, ref.Offset, end, end)
@@ -197,6 +233,9 @@ func (q *Queue) startLoad(ref engine.QueueRef, from engine.QueueSource, nowMs ui
 	}
 	if from.Source == engine.SourceJobs {
 		others := q.group.Dispatcher().Due(nowMs, engine.QueueRunMax)
+		if evicted {
+			others = slices.DeleteFunc(others, func(other engine.QueueRef) bool { return other.Stream != ref.Stream })
+		}
 		cost = ReadCost(len(others)+1) * q.loop.broker.ReadCost(ref.Stream, ref.Offset, end, 1)
 		job = func(r Reader) (err error) {
 			slices.SortFunc(others, engine.QueueRef.Compare)
@@ -213,6 +252,9 @@ func (q *Queue) startLoad(ref engine.QueueRef, from engine.QueueSource, nowMs ui
 		case len(ahead.rows) > 0:
 			q.keepRows(from, &ahead)
 			q.messages.fromDisk, err = true, nil
+		case due[ref].count > 0 && evicted:
+			q.keepFetched(ref.Stream, due)
+			err = nil
 		case due[ref].count > 0:
 			q.keepDue(due)
 			err = nil
@@ -226,8 +268,8 @@ func (q *Queue) startLoad(ref engine.QueueRef, from engine.QueueSource, nowMs ui
 }
 
 // readSome copies the first of the messages, and as many of the others as fit queueReadBytes.
-func (b *Broker) readSome(r Reader, refs []engine.QueueRef, block bool) (map[engine.QueueRef]copiedRow, error) {
-	found, size := map[engine.QueueRef]copiedRow{}, 0
+func (b *Broker) readSome(r Reader, refs []engine.QueueRef, block bool) (dueRows, error) {
+	found, size := dueRows{}, 0
 	return found, readEach(b.cache.Over(r), refs, block, func(ref engine.QueueRef, m copiedRow) bool {
 		found[ref] = m.own()
 		size += len(m.encoded)

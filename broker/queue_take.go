@@ -179,6 +179,9 @@ func (q *Queue) lease(d *engine.Dispatcher, nowMs uint64, want Take, deliver fun
 		}
 		leased := q.offer(d, ref, m, dueMs, nowMs, want.LeaseMs)
 		q.usedUpTo(from, ref.Offset+1)
+		if len(q.messages.fetched) > 0 {
+			q.dropFetched(ref)
+		}
 		if !leased {
 			qs.stepsLeft--
 			continue
