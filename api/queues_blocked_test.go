@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -26,11 +27,16 @@ func TestARetryAtALimitStrandsNoJobOfItsKey(t *testing.T) {
 		}
 		return all
 	}
-	ack := func(all []takenMessage) {
-		for _, m := range all {
-			f.verdict(200, "ack", m, "")
+	say := func(verdict string, all []takenMessage) {
+		for some := range slices.Chunk(all, 1000) {
+			var receipts []string
+			for _, m := range some {
+				receipts = append(receipts, m.Receipt)
+			}
+			f.expect(200, "POST", queuePath+verdict, `{"receipts":["`+strings.Join(receipts, `","`)+`"]}`)
 		}
 	}
+	ack := func(all []takenMessage) { say("/ack", all) }
 	f.queueFixture(2, `,"ordered":true`)
 	for partition := range 2 {
 		var lines strings.Builder
@@ -49,14 +55,13 @@ func TestARetryAtALimitStrandsNoJobOfItsKey(t *testing.T) {
 
 	ack(firsts)
 	ack(f.takeNow(fmt.Sprint("limit=", 2*keys)).Messages)
-	for some := f.takeNow("limit=3").Messages; len(some) > 0; some = f.takeNow("limit=3").Messages {
+	for some := f.takeNow("limit=51").Messages; len(some) > 0; some = f.takeNow("limit=51").Messages {
+		byFirst := map[bool][]takenMessage{}
 		for _, m := range some {
-			if m.Attempt == 1 {
-				f.verdict(200, "nack", m, "delay_ms=0")
-			} else {
-				f.verdict(200, "ack", m, "")
-			}
+			byFirst[m.Attempt == 1] = append(byFirst[m.Attempt == 1], m)
 		}
+		say("/nack?delay_ms=0", byFirst[true])
+		ack(byFirst[false])
 	}
 
 	full.Store(false)
