@@ -39,14 +39,14 @@ func (s *sender) send(ctx context.Context, to target, f *flight, secrets []key) 
 	}
 	f.Message = nil // the other jobs of its take would keep it alive
 	f.place.release()
-	timedOut := time.Since(began) >= timeout
+	took := time.Since(began)
 	s.mu.Lock()
 	switch {
 	case f.late || o.kind == abandoned:
-	case timedOut: // before lateAfter
+	case took >= timeout: // before lateAfter
 		s.gate.noteLate(f.lateRounds)
 	default:
-		s.gate.notePrompt()
+		s.gate.notePrompt(s.now() - took)
 	}
 	wasOpen := s.gate.breakerOpen()
 	verdict := s.gate.end(f.Receipt, o, f.probe, s.now())
@@ -91,7 +91,7 @@ func (s *sender) check(f *flight, interrupt func()) {
 		return
 	}
 	f.place[slow].Release() // at once, or the requests that are checked before this one has ended would go too
-	s.gate.noteInterruption()
+	s.gate.noteInterruption(s.now())
 	s.counters.Interrupted.Add(1)
 	interrupt()
 }

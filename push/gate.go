@@ -38,7 +38,8 @@ type gate struct {
 	newFirst    int           // jobs that may yet go before the retries
 	succeeded   bool          // some request has
 	succeededAt time.Duration
-	lateRounds  int // since the last prompt request; those that were open together are one round
+	lateRounds  int           // since the last prompt request; those that were open together are one round
+	slowUntil   time.Duration // no request that begins earlier makes the receiver prompt
 	streak
 }
 
@@ -81,10 +82,18 @@ func (g *gate) noteLate(rounds int) {
 	}
 }
 
-func (g *gate) notePrompt() { g.lateRounds = 0 }
+// notePrompt is given when the request began.
+func (g *gate) notePrompt(began time.Duration) {
+	if began >= g.slowUntil {
+		g.lateRounds = 0
+	}
+}
 
-// noteInterruption makes the receiver slow, so that the job's next request gets all of its time.
-func (g *gate) noteInterruption() { g.lateRounds = max(g.lateRounds, slowRounds) }
+// noteInterruption makes the receiver slow until the job is due again, however fast its other jobs are. So the job's
+// next request gets all of its time.
+func (g *gate) noteInterruption(now time.Duration) {
+	g.lateRounds, g.slowUntil = max(g.lateRounds, slowRounds), now+g.timeout
+}
 
 // admit returns how many jobs may be taken. If none, ask again at the time returned, or when a request has ended.
 func (g *gate) admit(now time.Duration) (jobs int, until time.Duration) {

@@ -291,7 +291,7 @@ func TestTimeoutsDoubleThePauseBetweenProbes(t *testing.T) {
 }
 
 func TestPaceFollowsRoundsOfLateRequests(t *testing.T) {
-	g := gate{concurrency: 8}
+	g := gate{concurrency: 8, timeout: time.Minute}
 	round := func(o outcome) {
 		before := g.lateRounds
 		g.begin(8, false, 0)
@@ -307,11 +307,13 @@ func TestPaceFollowsRoundsOfLateRequests(t *testing.T) {
 		{func() { round(notAnswered) }, prompt},
 		{func() { round(notAnswered) }, hanging},
 		{func() { round(accepted) }, slow},
-		{g.notePrompt, prompt},
+		{func() { g.notePrompt(0) }, prompt},
 		{func() { g.noteLate(2) }, prompt}, // a request from before the recovery
 		{func() { round(accepted) }, prompt},
-		{g.notePrompt, prompt},
-		{g.noteInterruption, slow},
+		{func() { g.notePrompt(0) }, prompt},
+		{func() { g.noteInterruption(0) }, slow},
+		{func() { g.notePrompt(time.Second) }, slow}, // the interrupted job is yet to be sent again
+		{func() { g.notePrompt(time.Minute) }, prompt},
 	} {
 		step.do()
 		if g.pace() != step.want {
