@@ -196,8 +196,8 @@ func TestPipelinesThatMayNotBe(t *testing.T) {
 		"no text":   {func(p *PipelineSpec) { p.Text = nil }, ErrPipelineText},
 		"long":      {func(p *PipelineSpec) { p.Text = make([]byte, PipelineTextMax+1) }, ErrPipelineText},
 		"no inputs": {func(p *PipelineSpec) { p.Inputs = nil }, ErrPipelineInputs},
-		"three inputs": {
-			func(p *PipelineSpec) { p.Inputs = append(p.Inputs, p.Inputs[0], p.Inputs[0]) }, ErrPipelineInputs,
+		"too many inputs": {
+			func(p *PipelineSpec) { p.Inputs = slices.Repeat(p.Inputs[:1], PipelineInputsMax+1) }, ErrPipelineInputs,
 		},
 		"into its input": {func(p *PipelineSpec) { p.Into.Topic = from.ID() }, ErrPipelineInputs},
 		"no start":       {func(p *PipelineSpec) { p.Inputs[0].All = false }, ErrPipelineInputs},
