@@ -9,6 +9,7 @@ package differential
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -71,6 +72,10 @@ func (b *builder) addCalendarWindow(at term) texts {
 	if !b.oneIn(3) {
 		size, zone = pick(b.rng, size, "INTERVAL '1 day'", "INTERVAL 1 WEEK"), pick(b.rng, pools['Z']...)
 		arguments = size + ", " + zone
+		b.use("TUMBLE in a zone")
+	}
+	if slices.Contains(pools['Y'], size) {
+		b.use("TUMBLE of months")
 	}
 	b.alsoWhere(concat(at, " IS NOT NULL"))
 	start := fmt.Sprintf("time_bucket(%s, %s::TIMESTAMPTZ, %s)", size, at.texts[duckDB], zone)

@@ -44,18 +44,40 @@ var fields = []field{
 	{"items", kindArray},
 	{"items[1]", kindInt},
 	{"items[2]", kindInt},
+	{"items[-1]", kindInt},
+	{"lines", kindLines},
+	{"lines[-1].qty", kindInt},
 	{`"Größe cm"`, kindInt},
 }
 
+// lineFields are those of an element of lines. The values of no and of codes rise, so they tell the elements apart.
+var lineFields = []field{
+	{"no", kindInt},
+	{"sku", kindText},
+	{"qty", kindInt},
+	{"price", kindDecimal},
+	{"ts", kindStamp},
+	{"codes", kindArray},
+}
+
+// header is the column that the other engines have for the header Trace.
+const header = "_trace"
+
 var messageColumns = []field{
-	{"_topic", kindText}, {"_partition", kindInt}, {"_offset", kindInt}, {"_key", kindText}, {"_time", kindTime},
+	{"_topic", kindText},
+	{"_partition", kindInt},
+	{"_offset", kindInt},
+	{"_key", kindText},
+	{"_time", kindTime},
+	{header, kindText},
 }
 
 // duckFields are the same fields for DuckDB's own reader of JSON.
 const duckFields = `{"id":"BIGINT","place":"BIGINT","n":"BIGINT","qty":"BIGINT","big":"BIGINT","huge":"HUGEINT",
 "price":"VARCHAR","weight":"VARCHAR","name":"VARCHAR","tag":"VARCHAR","digits":"VARCHAR","ok":"BOOLEAN",
 "ts":"VARCHAR","born":"VARCHAR","ms":"BIGINT","user":{"country":"VARCHAR","age":"BIGINT",
-"address":{"zip":"VARCHAR"}},"items":["BIGINT"],"Größe cm":"BIGINT"}`
+"address":{"zip":"VARCHAR"}},"items":["BIGINT"],"Größe cm":"BIGINT",
+"lines":[{"no":"BIGINT","sku":"VARCHAR","qty":"BIGINT","price":"VARCHAR","ts":"VARCHAR","codes":["BIGINT"]}]}`
 
 type topic struct {
 	name       string
@@ -122,6 +144,9 @@ func newDataset(rng *rand.Rand, portable bool) *dataset {
 				r.Partition = uint32(key % of.partitions)
 			}
 		}
+		if rng.IntN(5) > 0 {
+			r.Headers = []query.Header{{Name: []byte("Trace"), Value: []byte(pick(rng, "t1", "t2", "T2", "a b"))}}
+		}
 		position := fmt.Sprint(of.name, "/", r.Partition)
 		r.Offset = offsets[position]
 		offsets[position]++
@@ -173,7 +198,7 @@ func (d *dataset) body(rng *rand.Rand, values map[string]any, id, place int, now
 	object := func(members ...member) string {
 		var list []string
 		for _, i := range rng.Perm(len(members)) {
-			if m := members[i]; m.name == "id" || rng.IntN(14) > 0 {
+			if m := members[i]; m.name == "id" || m.name == "no" || rng.IntN(14) > 0 {
 				list = append(list, quote(m.name)+pick(rng, ":", ": ")+m.value())
 			}
 		}
@@ -189,6 +214,18 @@ func (d *dataset) body(rng *rand.Rand, values map[string]any, id, place int, now
 	}
 	born := time.Date(pick(rng, 1965, 1969, 1970, 2000, 2024), time.Month(pick(rng, 1, 2, 3, 7, 12)),
 		pick(rng, 1, 2, 15, 29, 31), pick(rng, 0, 0, 13, 23), pick(rng, 0, 59), pick(rng, 0, 7), 0, time.UTC)
+	line := func(no int) string {
+		const last = "lines[-1]."
+		delete(values, last+"qty")
+		return object(
+			member{"no", func() string { return fmt.Sprint(no) }},
+			scalar(last+"sku", pick(rng, tags...)),
+			scalar(last+"qty", rng.IntN(5)),
+			member{"price", func() string { return decimal(last+"price", rng.IntN(2000)) }},
+			member{"ts", func() string { return stamp(last+"ts", near(rng, now)) }},
+			scalar(last+"codes", pick(rng, []int{}, []int{2}, []int{0, 1}, []int{1, 3, 4})),
+		)
+	}
 	values["id"] = id
 	return object(
 		member{"id", func() string { return fmt.Sprint(id) }},
@@ -218,9 +255,17 @@ func (d *dataset) body(rng *rand.Rand, values map[string]any, id, place int, now
 			var list []string
 			for i := range pick(rng, 0, 1, 2, 2, 3) {
 				list = append(list, plain(fmt.Sprintf("items[%d]", i+1), rng.IntN(5)))
+				values["items[-1]"] = values[fmt.Sprintf("items[%d]", i+1)]
 			}
 			values["items"] = "[" + strings.Join(list, ",") + "]"
 			return values["items"].(string)
+		}},
+		member{"lines", func() string {
+			var list []string
+			for no := range pick(rng, 0, 1, 1, 2, 2, 3) {
+				list = append(list, line(no))
+			}
+			return "[" + strings.Join(list, pick(rng, ",", " , ")) + "]"
 		}},
 	)
 }
@@ -233,11 +278,14 @@ func (r *record) isIn(table string) bool {
 
 // columns are the values of messageColumns.
 func (r *record) columns() []any {
-	var key any
+	var key, trace any
 	if r.HasKey {
 		key = string(r.Key)
 	}
-	return []any{r.TopicName, r.Partition, int64(r.Offset), key, int64(r.TimeMs)}
+	for _, h := range r.Headers {
+		trace = string(h.Value)
+	}
+	return []any{r.TopicName, r.Partition, int64(r.Offset), key, int64(r.TimeMs), trace}
 }
 
 // tableStatements make the tables that statements name from the table log, in either engine.

@@ -12,6 +12,7 @@ import (
 	"math/big"
 	"os"
 	process "os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -99,7 +100,8 @@ type duckEngine struct {
 
 func startDuckDB(t *testing.T) duckEngine {
 	testkit.Slow(t)
-	const python = "../../bin/duckdb/bin/python"
+	python, err := filepath.Abs("../../bin/duckdb/bin/python") // it warns of a path with dots
+	testkit.Must(t, err)
 	if _, err := os.Stat(python); err != nil {
 		t.Skip("DuckDB is missing: .ci/run duckdb installs it")
 	}
@@ -119,20 +121,25 @@ func (e duckEngine) load(t *testing.T, d *dataset) {
 	var values []string
 	for _, r := range d.records {
 		key, body := "NULL", "NULL"
+		trace := "NULL"
+		for _, h := range r.Headers {
+			trace = quoted(string(h.Value))
+		}
 		if r.HasKey {
 			key = quoted(string(r.Key))
 		}
 		if r.values != nil {
 			body = quoted(string(r.Value))
 		}
-		values = append(values,
-			fmt.Sprintf("('%s', %d, %d, %s, %d, %s)", r.TopicName, r.Partition, r.Offset, key, r.TimeMs, body))
+		values = append(values, fmt.Sprintf("('%s', %d, %d, %s, %d, %s, %s)",
+			r.TopicName, r.Partition, r.Offset, key, r.TimeMs, trace, body))
 	}
 	create := `CREATE TABLE log AS SELECT * REPLACE (price::DECIMAL(9, 2) AS price, weight::DECIMAL(9, 2) AS weight,
-			ts::TIMESTAMPTZ::TIMESTAMP AS ts, born::TIMESTAMPTZ::TIMESTAMP AS born)
-		FROM (SELECT _topic, p::BIGINT AS _partition, o::BIGINT AS _offset, _key, epoch_ms(t) AS _time,
+			ts::TIMESTAMPTZ::TIMESTAMP AS ts, born::TIMESTAMPTZ::TIMESTAMP AS born,
+			[struct_update(l, price := l.price::DECIMAL(9, 2), ts := l.ts::TIMESTAMPTZ::TIMESTAMP) FOR l IN lines] AS lines)
+		FROM (SELECT _topic, p::BIGINT AS _partition, o::BIGINT AS _offset, _key, epoch_ms(t) AS _time, _trace,
 			unnest(from_json(body, '` + duckFields + `'))
-		FROM (VALUES ` + strings.Join(values, ", ") + ") m(_topic, p, o, _key, t, body))"
+		FROM (VALUES ` + strings.Join(values, ", ") + ") m(_topic, p, o, _key, t, _trace, body))"
 	all := slices.Concat(dropTables(), []string{create}, tableStatements())
 	_, err := e.run(&statement{texts: concat(strings.Join(all, ";"))})
 	testkit.Must(t, err)

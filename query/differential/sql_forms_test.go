@@ -9,6 +9,7 @@ package differential
 //   - A number where a time is needed is Unix milliseconds, so DuckDB gets epoch_ms around the field ms.
 //   - Values have their types one by one, so // always truncates, floor keeps an integer, and the text of a decimal
 //     has the scale of its value. A DATE is text.
+//   - round scales a double first, so 6.55 is a half, and epoch_ms rounds down.
 //   - An interval is one length, without days and months, so its text and its parts differ.
 
 import (
@@ -160,7 +161,7 @@ func numberForms() []*form {
 		atom("d", "ceiling({T})", ""),
 		atom("df", "trunc({T})", ""),
 		atom("d", "trunc({T}, {j})", unsaid),
-		atom("f", "round({T}, {k})", unsaid),
+		atom("f", "round({T}, {k})", unsaid).duckAs("round({0} * 10 ** {1}) / 10 ** {1}"),
 		atom("i", "mod({i}, {i})", "{0} % {1}"),
 		operator("f", precMultiply, "{f9} % {N10}", "mod({0}, {1})"),
 		operator("f", precMultiply, "{N9} * pi()", ""),
@@ -253,7 +254,7 @@ func timeForms() []*form {
 		operator("v", precAdd, "{t8} - {W9}", ""),
 		operator("v", precAdd, "{v8} + {v9}", ""),
 		operator("v", precAdd, "{v8} - {v9}", ""),
-		atom("g", "epoch_ms({W})", "{0}"),
+		atom("g", "epoch_ms({W})", "{0}").duckAs("epoch_ms(date_trunc('millisecond', {0}))"),
 		atom("s", "strftime({M}, '%d.%m.%Y %H:%M:%S')", liteFormat("%d.%m.%Y %H:%M:%S")),
 		atom("t", "date_trunc('month', {M})", "1000 * unixepoch("+liteFormat("%Y-%m-01")+")"),
 		atom("t", "date_trunc('year', {M})", "1000 * unixepoch("+liteFormat("%Y-01-01")+")"),
@@ -273,13 +274,14 @@ func timeForms() []*form {
 		atom("t", "strptime(strftime({M}, '%d %b %Y %I:%M %p'), '%d %b %Y %I:%M %p')", liteFloor("{0}", 60_000)),
 		atom("s", "strftime({M}, '%a %A %B %-d %j %y %g %f %u %V %G %%')", unsaid),
 		atom("f", "epoch({W})", "{0} / 1000.0"),
-		atom("f", "epoch({v})", "{0} / 1000.0"),
+		atom("f", "epoch({v})", "{0} / 1000.0").duckAs("epoch_us({0}) / 1e6"), // it would round its days and the rest
 		atom("i", "date_diff('day', {M}, {M})",
 			"("+liteFloor("{1}", 86_400_000)+" - "+liteFloor("{0}", 86_400_000)+") / 86400000"),
 		operator("i", precMultiply, "date_diff('minute', {M}, {M}) % 1000", unsaid),
 		atom("i", "date_diff('week', {M}, {M})", unsaid),
 		atom("i", "datediff('month', {M}, {M})", unsaid),
-		atom("s", "date({M})::VARCHAR", unsaid),
+		// By itself it would be a date, beside which other text is unusable.
+		operator("s", precConcat, "'on ' || date({M})::VARCHAR", unsaid),
 		atom("t", "date_add({M}, INTERVAL 90 MINUTES)", unsaid),
 		atom("t", "datetrunc('hour', {M})", unsaid),
 		atom("t", "try_strptime(strftime({M}, '%d.%m.%Y'), '%d.%m.%Y')", unsaid),
@@ -320,6 +322,19 @@ var conversionForms = append([]*form{
 	atom("b", "array_contains({a}, {k})", unsaid),
 	atom("b", "contains({a}, {k})", "instr({0}, {1}) > 0"),
 }, listConversions...)
+
+// standIns make the kinds of a topic's fields for a table that lacks them.
+var standIns = map[kind]*form{
+	kindBig:     operator("g", precAdd, "{i9} % 4 + 9007199254740992", ""),
+	kindHuge:    operator("h", precAdd, "9223372036854775805 + {i9} % 3", ""),
+	kindDecimal: operator("d", precMultiply, "{i9} % 100 * 0.25", ""),
+	kindText:    atom("s", "CASE {i9} % 3 WHEN 0 THEN 'a' WHEN 1 THEN 'B' END", ""),
+	kindDigits:  atom("n", "CAST({i9} % 10 AS VARCHAR)", ""),
+	kindBool:    operator("b", precCompare, "{i9} % 3 <> 0", ""),
+	kindTime: atom("t", "epoch_ms(1704067140000 + {i11}::BIGINT % 100 * 1000)",
+		"(1704067140000 + {0} % 100 * 1000)"),
+	kindArray: atom("a", "[abs({i9} % 5), 1]", "json_array(abs({0} % 5), 1)"),
+}
 
 func liteArg(direction string) string {
 	return "json_group_array({0} ORDER BY {1}" + direction + ") FILTER (WHERE {0} NOT NULL AND {1} NOT NULL) ->> 0"

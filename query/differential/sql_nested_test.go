@@ -8,6 +8,7 @@ package differential
 // Where we differ from DuckDB on purpose, DuckDB gets another text:
 //   - Its JSON is a type, which it has to cast, and its arrows need parentheses.
 //   - Its quantiles of decimals are cut to their scale.
+//   - Its variances lose digits if the values are large and close together, so these are kept small.
 //   - Its rows have no order of their own, so it is given ours.
 
 import "strings"
@@ -76,6 +77,7 @@ func jsonForms() []*form {
 // listConversions read the field that is an array.
 var listConversions = []*form{
 	duckAtom("i", "({a})[{j}]"),
+	duckAtom("i", "{a}[{i9} % 3]", "{0}[({1} % 3)::INTEGER]"),
 	duckAtom("i", "list_max({a}[{o}:])"),
 	duckAtom("i", "{a}->{j}", "({0}->{1})::BIGINT"),
 	duckAtom("b", "({k} = ANY({a}))"),
@@ -84,12 +86,12 @@ var listConversions = []*form{
 
 // In keepingAggregates, O is our order of rows without ORDER BY, and P that of the ties which one leaves.
 var keepingAggregates = []*form{
-	duckAtom("x", "stddev({N})"),
+	duckAtom("x", "stddev({N9} % 1000)"),
 	duckAtom("x", "stddev_samp({E}) FILTER (WHERE {b})"),
-	duckAtom("x", "stddev_pop({N})"),
+	duckAtom("x", "stddev_pop({N9} % 1000)"),
 	duckAtom("x", "variance({E})"),
-	duckAtom("x", "var_samp({N})"),
-	duckAtom("x", "var_pop({N})"),
+	duckAtom("x", "var_samp({N9} % 1000)"),
+	duckAtom("x", "var_pop({N9} % 1000)"),
 	duckAtom("x", "median(abs({N}))", "median(abs({0})::DOUBLE)"),
 	duckAtom("x", "quantile_cont(abs({N}), 0.9)", "quantile_cont(abs({0})::DOUBLE, 0.9)"),
 	duckAtom("f", "median({i})"),
@@ -109,17 +111,22 @@ var keepingAggregates = []*form{
 	duckAtom("ids", "array_agg({T} ORDER BY {s}{P})[{j}]"),
 	shownAsJSON("list({i}{O})"),
 	shownAsJSON("list({'a': {i}}{O}) FILTER (WHERE {b})"),
-	shownAsJSON("list(DISTINCT {i})").duckAs("'=' || to_json(list(DISTINCT {0} ORDER BY {0}))::VARCHAR"),
+	shownAsJSON("list(DISTINCT {i})").duckAs("'=' || to_json(list_sort(list(DISTINCT {0})))::VARCHAR"),
 }
 
-// naturalOrder is the operand O or P of an aggregate.
+// naturalOrder is the operand O or P of an aggregate. Where DuckDB cannot be given our order, both get another.
 func (b *builder) naturalOrder(letter kind) term {
+	before := map[kind]string{'O': " ORDER BY ", 'P': ", "}[letter]
 	var keys []string
 	for _, s := range b.streams {
-		for _, name := range []string{"_time", "_topic", "_partition", "_offset"} {
-			keys = append(keys, s.alias+"."+name)
+		switch {
+		case !s.natural:
+			return term{texts: concat(before, b.rowKey())}
+		case s.alias == "":
+			keys = append(keys, s.keys...)
+		default:
+			keys = append(keys, strings.ReplaceAll("*._time, *._topic, *._partition, *._offset", "*", s.alias))
 		}
 	}
-	before := map[kind]string{'O': " ORDER BY ", 'P': ", "}[letter]
 	return term{texts: texts{duckDB: before + strings.Join(keys, ", ")}}
 }

@@ -12,6 +12,7 @@ import (
 	"iter"
 	"math/rand/v2"
 	"slices"
+	"strings"
 
 	"ayder/query"
 	"ayder/query/sql"
@@ -20,9 +21,10 @@ import (
 // program is a statement with its lookup tables filled.
 type program struct {
 	*query.Program
-	plan   *query.Select
-	tables []*query.LookupTable
-	data   *dataset
+	plan    *query.Select
+	streams []*query.Table
+	tables  []*query.LookupTable
+	data    *dataset
 }
 
 func (d *dataset) compile(text string, params []json.RawMessage) (*program, error) {
@@ -30,14 +32,14 @@ func (d *dataset) compile(text string, params []json.RawMessage) (*program, erro
 	if err != nil {
 		return nil, err
 	}
-	p := &program{plan: parsed.Select, data: d}
+	p := &program{plan: parsed.Select, streams: parsed.Select.Streams(), data: d}
 	formats := slices.Repeat([]query.Format{query.JSONFormat()}, len(p.plan.Tables()))
 	if p.Program, err = p.plan.Compile(formats); err != nil {
 		return nil, err
 	}
 	p.tables = p.NewTables()
 	for i, table := range p.tables {
-		for m := range messages(d.messagesOf(&p.plan.Lookups[i].Source)) {
+		for m := range messages(d.messagesOf(&p.plan.Tables()[len(p.streams)+i].Source)) {
 			table.Put(m)
 		}
 	}
@@ -68,8 +70,8 @@ func (d *dataset) query(text string, params []json.RawMessage) (lines []string, 
 		return nil, nil, err
 	}
 	var sources []iter.Seq[*query.Message]
-	for i := range p.plan.From {
-		sources = append(sources, messages(d.messagesOf(&p.plan.From[i].Source)))
+	for _, t := range p.streams {
+		sources = append(sources, messages(d.messagesOf(&t.Source)))
 	}
 	if rows, err = p.Run(query.Limits{}, p.tables, sources...); err != nil {
 		return nil, nil, err
@@ -84,11 +86,7 @@ func (d *dataset) query(text string, params []json.RawMessage) (lines []string, 
 }
 
 func (s *statement) createPipeline(name string) string {
-	text := "CREATE PIPELINE " + name + " INTO " + name
-	if s.lateness != "" {
-		text += " WITH (allowed_lateness = INTERVAL " + quoted(s.lateness) + ")"
-	}
-	return text + " AS " + s.asPipeline
+	return "CREATE PIPELINE " + name + " INTO " + name + s.options + " AS " + s.asPipeline
 }
 
 // stream is an operator that is paused, and replaced by a saved copy, at random.
@@ -97,11 +95,18 @@ type stream struct {
 	rng   *rand.Rand
 	op    query.Operator
 	lines []string
+	lost  error
 
 	saves, pauses int
 }
 
-func (s *stream) emit(r query.Row) { s.lines = append(s.lines, string(r.JSON)) }
+func (s *stream) emit(r query.Row) {
+	if r.Lost == nil {
+		s.lines = append(s.lines, string(r.JSON))
+	} else if !strings.Contains(r.Lost.Error(), "is missing or null") { // as the time of an outer join's row may be
+		s.lost = cmp.Or(s.lost, r.Lost)
+	}
+}
 
 func (s *stream) newOperator() (err error) {
 	if s.op, err = s.Operator(s.tables); err != nil {
@@ -158,8 +163,8 @@ func (s *stream) run() error {
 		return err
 	}
 	for _, r := range s.data.records {
-		for _, side := range s.rng.Perm(len(s.plan.From)) {
-			if !r.isRead(&s.plan.From[side].Source) {
+		for _, side := range s.rng.Perm(len(s.streams)) {
+			if !r.isRead(&s.streams[side].Source) {
 				continue
 			}
 			m := r.Message
@@ -177,16 +182,16 @@ func (s *stream) run() error {
 	}
 	end := s.data.start.AddDate(200, 0, 0).UnixMilli()
 	for due := query.AsWindowed(s.op) != nil; due; {
-		for side := range s.plan.From {
+		for side := range s.streams {
 			if err := s.settle(query.AsWindowed(s.op).Advance(side, end, s.emit)); err != nil {
 				return err
 			}
 		}
 		due = false
-		for side := range s.plan.From {
+		for side := range s.streams {
 			_, waits := query.AsWindowed(s.op).NextDue(side)
 			due = due || waits
 		}
 	}
-	return nil
+	return s.lost
 }

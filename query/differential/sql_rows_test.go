@@ -55,6 +55,8 @@ func memberAt(v any, field string) any {
 		v = object[step]
 		if n, _ := strconv.Atoi(step); n > 0 && n <= len(list) {
 			v = list[n-1]
+		} else if n < 0 && -n <= len(list) {
+			v = list[len(list)+n]
 		}
 	}
 	return v

@@ -70,6 +70,7 @@ const (
 	kindTime     kind = 't' // SQLite has times and intervals in milliseconds
 	kindInterval kind = 'v'
 	kindArray    kind = 'a'
+	kindLines    kind = 'l' // an array of objects
 	kindStamp    kind = 'z' // a field with a time as text
 	kindMs       kind = 'm' // a field with a time in Unix milliseconds
 )
@@ -118,10 +119,33 @@ type generator struct {
 	rng    *rand.Rand
 	data   *dataset
 	params []json.RawMessage
-	alone  bool // the statement has one table
+	used   []string // the names of forms and clauses
+	naming
+
+	names    int // that it has made up
+	counts   counts
+	depth    int    // of the subquery that is being made
+	inUnion  bool   // so its time must be of the same type as those of the other branches
+	flows    bool   // its subqueries and its OVER keep to what a pipeline can do
+	updates  bool   // as a pipeline, it would have to update rows
+	untimed  bool   // it has an OVER by something that is no time, which a pipeline would take for one
+	lateness string // with which no message is late; "" if none can be
+}
+
+// naming says which columns of a SELECT need no table.
+type naming struct {
+	alone bool // it has one table, apart from UNNEST
 	// Beside a lookup, a bare name is refused as ambiguous if the statement also reads that field of the lookup.
 	streamOnly []string
-	used       []string // the names of forms and clauses
+}
+
+// counts are of what a statement can have only eight.
+type counts struct{ tables, overs int }
+
+// newName is another one each time.
+func (g *generator) newName(prefix string) string {
+	g.names++
+	return fmt.Sprint(prefix, g.names)
 }
 
 func (g *generator) oneIn(n int) bool { return g.rng.IntN(n) == 0 }
@@ -287,42 +311,113 @@ func (g *generator) interval(ms int64) term {
 
 // source is a table of a statement.
 type source struct {
-	alias string
-	bare  bool // its columns need no alias
+	alias    string // the columns of UNNEST have none
+	bare     bool   // its columns need no alias
+	declares bool   // nor do those that a subquery has named, even in a join
+	fields   []field
+
+	keys    []string // the columns that tell its rows apart
+	natural bool     // its columns give the order that its rows have without ORDER BY
+	times   []string // the columns by which a pipeline can go on
+	timing  timing
+	number  string // the column with a row_number, if it has one
+
+	unites, windowed, hasOver bool // of a subquery
 }
 
+// timing says whether the rows of a table have gone by event time.
+type timing int
+
+const (
+	anyTime     timing = iota // not yet, so what reads them may choose it
+	arrivalTime               // they have, but only to drop duplicates, which leaves that choice
+	oneTime
+	mixedTime // some branches of a union have, so what reads them must
+)
+
+func (s source) has(name string) bool {
+	return slices.ContainsFunc(s.fields, func(f field) bool { return f.name == name })
+}
+
+// only is s with the fields for which keep is true.
+func (s source) only(keep func(field) bool) source {
+	s.fields = slices.DeleteFunc(slices.Clone(s.fields), func(f field) bool { return !keep(f) })
+	return s
+}
+
+func isOfMessage(f field) bool { return f.name[0] == '_' }
+
 func (g *generator) column(of source, name string) term {
-	all := slices.Concat(fields, messageColumns)
-	f := all[slices.IndexFunc(all, func(f field) bool { return f.name == name })]
-	text := of.alias + "." + name
+	f := of.fields[slices.IndexFunc(of.fields, func(f field) bool { return f.name == name })]
+	text := strings.TrimPrefix(of.alias+"."+name, ".")
 	t := term{texts{text, text, of.alias + ".`" + name + "`"}, f.kind, precAtom}
-	if of.bare && (g.alone || slices.Contains(g.streamOnly, name)) && !g.oneIn(4) {
+	switch {
+	case name == header:
+		t.texts[ayder] = g.header(of)
+		return t
+	case name == "window_start": // which is that of the block's own window
+	case of.bare && (g.alone || slices.Contains(g.streamOnly, name)) && !g.oneIn(4):
 		t.texts[ayder] = name
 		if g.alone { // the other engines find a bare name ambiguous beside a lookup
 			t.texts[duckDB] = name
 		}
+	case of.declares && name[0] == 'x' && g.oneIn(2):
+		t.texts[ayder] = name
 	}
-	if name[0] == '_' {
+	if isOfMessage(f) || strings.Contains(name, "[-1]") {
 		g.use(name)
+	}
+	if isOfMessage(f) && !slices.Equal(of.fields, topicFields) && of.has("_time") {
+		g.use("message column of a subquery")
 	}
 	return t
 }
 
-// columnsOf is the scope of a row of these tables.
+func (g *generator) header(of source) string {
+	table := of.alias
+	if of.bare && g.oneIn(2) {
+		table = ""
+	}
+	if g.oneIn(3) {
+		g.use("headers()")
+		return "headers(" + table + ").Trace"
+	}
+	g.use("header()")
+	return "header(" + strings.TrimPrefix(table+", ", ", ") + pick(g.rng, "'Trace'", "'trace'") + ")"
+}
+
+// columnsOf is the scope of a row of these tables. Each has an integer.
 func (g *generator) columnsOf(sources ...source) scope {
 	return func(k kind) term {
 		var names []string
 		of := pick(g.rng, sources...)
-		for _, f := range slices.Concat(fields, fields, messageColumns) {
-			if f.kind == k && (of.bare || !slices.Contains(g.streamOnly, f.name)) {
+		for _, f := range of.fields {
+			if f.kind != k || (!of.bare && slices.Contains(g.streamOnly, f.name)) {
+				continue
+			}
+			names = append(names, f.name)
+			if !isOfMessage(f) {
 				names = append(names, f.name)
 			}
 		}
-		if names == nil || (conversions[k] != nil && g.oneIn(20)) {
-			return g.apply(g.choose(conversions[k]), k, func(k kind, _ bool) term {
-				return g.columnsOf(sources...)(k)
-			})
+		operand := func(k kind, _ bool) term { return g.columnsOf(sources...)(k) }
+		switch {
+		case names == nil && standIns[k] != nil:
+			return g.apply(standIns[k], k, operand)
+		case names == nil && (k == kindStamp || k == kindMs):
+			return operand(kindTime, true)
+		case names == nil, conversions[k] != nil && g.oneIn(20):
+			return g.apply(g.choose(conversions[k]), k, operand)
 		}
 		return g.column(of, pick(g.rng, names...))
 	}
+}
+
+// columnLike is that field of a topic, or else a term of its kind.
+func (g *generator) columnLike(of source, name string) term {
+	if of.has(name) {
+		return g.column(of, name)
+	}
+	i := slices.IndexFunc(topicFields, func(f field) bool { return f.name == name })
+	return g.columnsOf(of)(topicFields[i].kind)
 }

@@ -12,6 +12,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -22,22 +23,44 @@ import (
 
 const (
 	statementsPerDataset = 100
+	usesMin              = 3 // statements with rows, for each form and clause
 	failuresShown        = 10
 )
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // little memory is live here, so the default collects all the time
+	m.Run()
+}
+
+// statementCount chooses among those of the steps sqlite, duckdb and long.
+func statementCount(regular, extra, long uint64) uint64 {
+	if testkit.All() {
+		return testkit.BriefOrLong(extra, long)
+	}
+	return regular
+}
 
 // refusedText has the errors for a field of text: ranks of numerals or of dates, and a CAST that fails for all its
 // values.
 var refusedText = regexp.MustCompile(`has numbers in quotes|ranked by its bytes|is usable: .* cannot be converted`)
 
+// contradictsBounds tells the refusal of a join whose random condition happens to be one more bound of its interval.
+func (s *statement) contradictsBounds(problem string) bool {
+	return strings.Contains(problem, "the interval of this join is empty") &&
+		slices.Contains(s.used, "further join condition")
+}
+
 // trial is a run of statements.
 type trial struct {
 	count        uint64
-	onlyPortable bool // every other dataset is not
+	onlyPortable bool     // every other dataset is not
+	wanted       []string // the forms and clauses that it must use
 	load         func(*dataset)
+	unload       func()                                      // after the last statement of a dataset; may be nil
 	check        func(*statement) (rows int, problem string) // rows is negative if the statement is left out
 
 	checked, withRows, rows int
-	refused                 int            // see refusedText
+	refused                 int            // see refusedText and contradictsBounds
 	uses                    map[string]int // of statements with rows
 }
 
@@ -45,25 +68,29 @@ func (r *trial) run(t *testing.T) {
 	var data *dataset
 	failures := 0
 	r.uses = map[string]int{}
-	for seed, left := setting(t, "AYDER_SQL_SEED", 0), setting(t, "AYDER_SQL_STATEMENTS", r.count); left > 0; seed++ {
+	count := setting(t, "AYDER_SQL_STATEMENTS", r.count)
+	for seed, made := setting(t, "AYDER_SQL_SEED", 0), uint64(0); made < count || r.goesOn(made); seed++ {
 		number := seed / statementsPerDataset
 		if r.onlyPortable && number%2 == 1 {
 			continue
 		}
 		if data == nil || seed%statementsPerDataset == 0 {
+			r.endDataset(data)
 			data = newDataset(rand.New(rand.NewPCG(number, 1)), number%2 == 0)
 			r.load(data)
 		}
-		left--
-		s := newStatement(rand.New(rand.NewPCG(seed, 2)), data)
+		made++
+		s := newStatement(seed, data)
+		if made > count && !slices.ContainsFunc(s.used, r.lacks) {
+			continue
+		}
 		rows, problem := r.check(s)
-		if refusedText.MatchString(problem) {
+		if refusedText.MatchString(problem) || s.contradictsBounds(problem) {
 			rows, problem = -1, ""
 			r.refused++
 		}
 		if problem != "" {
-			t.Errorf("AYDER_SQL_SEED=%d AYDER_SQL_STATEMENTS=1\n%s\nparams %s\n%s",
-				seed, s.texts[ayder], s.params, problem)
+			t.Error(s.failure(problem))
 			failures++
 			if failures == failuresShown {
 				t.FailNow()
@@ -71,13 +98,40 @@ func (r *trial) run(t *testing.T) {
 		}
 		r.note(s, rows)
 	}
+	r.endDataset(data)
 	t.Logf("%d statements, of which %d have %d rows; %d more are refused", r.checked, r.withRows, r.rows, r.refused)
-	if r.isWhole() && r.refused > 5+r.checked/33 {
+	if r.isWhole() && r.refused > 3+r.checked/50 {
 		t.Error("too many are refused")
 	}
 	if r.isWhole() && r.withRows < r.checked/2 {
 		t.Error("most statements have no rows")
 	}
+	for _, name := range r.wanted {
+		if r.isWhole() && r.lacks(name) {
+			t.Errorf("only %d statements with rows use %s", r.uses[name], name)
+		}
+	}
+}
+
+func (r *trial) lacks(name string) bool {
+	return r.uses[name] < usesMin && slices.Contains(r.wanted, name)
+}
+
+// goesOn lets a trial look for what it lacks among further statements. Making one costs much less than running it.
+func (r *trial) goesOn(made uint64) bool {
+	return r.isWhole() && made < 3*r.count && slices.ContainsFunc(r.wanted, r.lacks)
+}
+
+func (r *trial) endDataset(d *dataset) {
+	if d != nil && r.unload != nil {
+		r.unload()
+	}
+}
+
+// failure says how to repeat it.
+func (s *statement) failure(problem string) string {
+	return fmt.Sprintf("AYDER_SQL_SEED=%d AYDER_SQL_STATEMENTS=1\n%s\nparams %s\n%s",
+		s.seed, s.texts[ayder], s.params, problem)
 }
 
 func (r *trial) note(s *statement, rows int) {
@@ -87,7 +141,7 @@ func (r *trial) note(s *statement, rows int) {
 	if rows > 0 {
 		r.withRows++
 		r.rows += rows
-		for _, name := range s.used {
+		for _, name := range slices.Compact(slices.Sorted(slices.Values(s.used))) {
 			r.uses[name]++
 		}
 	}
@@ -98,21 +152,64 @@ func (r *trial) isWhole() bool {
 	return os.Getenv("AYDER_SQL_SEED")+os.Getenv("AYDER_SQL_STATEMENTS") == ""
 }
 
-func (r *trial) mustUse(t *testing.T, names []string) {
-	for _, name := range names {
-		if r.isWhole() && r.uses[name] < 3 {
-			t.Errorf("only %d statements with rows use %s", r.uses[name], name)
-		}
-	}
-}
-
 var clauses = []string{
 	"*", "parameter", "DISTINCT", "_topic", "_partition", "_offset", "_key", "_time", "range of a message column",
 	"INNER JOIN", "LEFT JOIN", "RIGHT JOIN", "FULL JOIN", "computed join key", "further join condition",
 	"join bounds as comparisons", "JOIN TABLE", "LEFT JOIN TABLE", "further lookup condition",
 	"GROUP BY expression", "GROUP BY ordinal", "GROUP BY alias", "HAVING", "HAVING alias", "approx_quantile",
-	"TUMBLE", "HOP", "SESSION", "window of a join", "window before 1970",
+	"TUMBLE", "HOP", "SESSION", "window before 1970",
 	"ORDER BY", "ORDER BY what is not shown", "LIMIT", "OFFSET", "WITH TIES", "PER WINDOW",
+}
+
+// blockClauses are the kinds of tables and of OVER, and how they follow each other.
+var blockClauses = []string{
+	"subquery", "WITH", "WITH used twice", "nested subquery", "* in a subquery", "groups in a subquery",
+	"PER WINDOW in a subquery", "message column of a subquery", "EXCLUDE", "EXCLUDE in a subquery", "object.*",
+	"header()", "headers()", "items[-1]", "lines[-1].qty",
+	"UNION ALL", "UNION ALL of *", "UNION ALL as the statement",
+	"INNER JOIN number 2", "LEFT JOIN number 2", "RIGHT JOIN number 2", "FULL JOIN number 2",
+	"INNER JOIN number 3", "outer JOIN number 3", "join of windows",
+	"join after a union", "join after a window", "join after OVER",
+	"window after a join", "window after several joins", "window after a union", "window after a window",
+	"window after OVER",
+	"row_number", "rank", "dense_rank", "lag", "lag with a default", "WINDOW", "several kinds of OVER",
+	"deduplication in WHERE", "deduplication by arrival", "OVER with ties in the order of reading",
+	"OVER after its own window", "OVER after a join", "OVER after several joins", "OVER after a union",
+	"OVER after a window", "OVER after OVER",
+}
+
+// unportableClauses are more of those, which SQLite lacks.
+var unportableClauses = []string{
+	", UNNEST", "CROSS JOIN UNNEST", "CROSS JOIN LATERAL UNNEST", "JOIN UNNEST", "LEFT JOIN UNNEST",
+	"UNNEST with a condition", "WITH ORDINALITY", "UNNEST whose alias is the element", "UNNEST twice",
+	"UNNEST of an element's array", "UNNEST of a lookup's array", "UNNEST after a join", "UNNEST after SELECT",
+	"join after UNNEST", "lookup by an element", "window after an element's time", "join after an element's time",
+	"OVER after an element's time", "names of a subquery's columns", "TUMBLE in a zone", "TUMBLE of months",
+	"QUALIFY", "deduplication in QUALIFY", "deduplication by an alias",
+}
+
+// queryClauses can be in no pipeline.
+var queryClauses = []string{
+	"GROUP BY ALL", "LIMIT without ORDER BY", "DISTINCT in a subquery", "LIMIT in a subquery", "ORDER BY of a union",
+	"lead", "lead with a default", "OVER after groups",
+}
+
+var pipelineClauses = slices.Concat(clauses, blockClauses, unportableClauses, frameNames(runningFrames))
+
+func formNames(onlyPortable bool) (names []string) {
+	for _, f := range slices.Concat(scalarForms, conversionForms, aggregateForms) {
+		if f.lite != unsaid || !onlyPortable {
+			names = append(names, f.ours)
+		}
+	}
+	return names
+}
+
+func frameNames(frames []string) (names []string) {
+	for _, frame := range frames {
+		names = append(names, "frame"+frame)
+	}
+	return names
 }
 
 // tooLarge is an error of an engine whose integers and decimals have a fixed width.
@@ -121,6 +218,7 @@ var tooLarge = regexp.MustCompile(`(?i)overflow|out of range|Needed scale|Could 
 func compareWith(t *testing.T, other engine, r trial) {
 	var data *dataset
 	overflows := 0
+	r.wanted = queryNames(r.onlyPortable)
 	r.load = func(d *dataset) {
 		data = d
 		other.load(t, d)
@@ -144,24 +242,30 @@ func compareWith(t *testing.T, other engine, r trial) {
 	if overflows > 1+r.checked/100 {
 		t.Error("that is too many")
 	}
-	names := append([]string{"GROUP BY ALL", "LIMIT without ORDER BY"}, clauses...)
-	for _, f := range slices.Concat(scalarForms, conversionForms, aggregateForms) {
-		if f.lite != unsaid || !r.onlyPortable {
-			names = append(names, f.ours)
+}
+
+func queryNames(onlyPortable bool) []string {
+	names := slices.Concat(clauses, blockClauses, queryClauses, frameNames(runningFrames), frameNames(wholeFrames))
+	if !onlyPortable {
+		names = append(names, unportableClauses...)
+		for _, f := range aggregateForms {
+			if canRun(f, false) {
+				names = append(names, markOver(f.ours))
+			}
 		}
 	}
-	r.mustUse(t, names)
+	return append(names, formNames(onlyPortable)...)
 }
 
 func TestStatementsAreThoseOfSQLite(t *testing.T) {
 	t.Parallel()
-	count := testkit.BriefOrLong[uint64](3000, 30_000)
+	count := testkit.BriefOrLong[uint64](1200, 30_000)
 	compareWith(t, sqliteEngine{openSQLite(t)}, trial{count: count, onlyPortable: true})
 }
 
 func TestStatementsAreThoseOfDuckDB(t *testing.T) {
 	t.Parallel()
-	compareWith(t, startDuckDB(t), trial{count: testkit.BriefOrLong[uint64](4000, 30_000)})
+	compareWith(t, startDuckDB(t), trial{count: testkit.BriefOrLong[uint64](3000, 30_000)})
 }
 
 func TestEveryFunctionHasAForm(t *testing.T) {
@@ -184,10 +288,14 @@ func TestPipelinesAreTheirQueries(t *testing.T) {
 	t.Parallel()
 	var data *dataset
 	var saves, pauses int
-	r := trial{count: testkit.BriefOrLong[uint64](3000, 30_000), load: func(d *dataset) { data = d }}
+	r := trial{count: statementCount(1400, 4000, 30_000), load: func(d *dataset) { data = d }}
 	r.check = func(s *statement) (int, string) {
 		if s.asPipeline == "" {
-			if _, err := data.compile("CREATE PIPELINE p INTO p AS "+s.texts[ayder], s.params); err == nil {
+			p, err := data.compile("CREATE PIPELINE p INTO p AS "+s.texts[ayder], s.params)
+			if err == nil {
+				_, err = p.Operator(p.tables)
+			}
+			if err == nil && s.refusal {
 				return -1, "it would have to update rows, but is accepted as a pipeline"
 			}
 			return -1, ""
@@ -209,8 +317,11 @@ func TestPipelinesAreTheirQueries(t *testing.T) {
 		}
 		return len(want), s.ofPipeline().difference(s.readRows(run.lines), s.readRows(want))
 	}
+	r.wanted = pipelineClauses
+	if testkit.All() {
+		r.wanted = slices.Concat(r.wanted, formNames(false))
+	}
 	r.run(t)
-	r.mustUse(t, clauses)
 	t.Logf("%d saves and %d pauses", saves, pauses)
 	if r.isWhole() && min(saves, pauses) < r.checked {
 		t.Error("that is too few")
