@@ -12,7 +12,7 @@ regular build 40
 regular lint 50
 
 extra modules 60
-extra duckdb 60
+extra duckdb 130
 extra manual 100
 extra damage 60
 extra new-seeds 170
@@ -128,9 +128,10 @@ step_compat() { all_tests -skip "$own_step_tests" ./test/compat; }
 
 step_sqlite() { make sqlite; }
 
+# It also has more statements as pipelines than the step sqlite has time for.
 step_duckdb() {
 	need install_duckdb
-	AYDER_TEST_ALL=1 make sqlite TESTFLAGS='-count=1 -v -run DuckDB'
+	AYDER_TEST_ALL=1 make sqlite TESTFLAGS="-count=1 -v -run 'DuckDB|Pipelines'"
 }
 
 step_manual() {
