@@ -95,6 +95,7 @@ type stream struct {
 	rng   *rand.Rand
 	op    query.Operator
 	lines []string
+	table foldedRows
 	lost  error
 
 	saves, pauses int
@@ -103,6 +104,7 @@ type stream struct {
 func (s *stream) emit(r query.Row) {
 	if r.Lost == nil {
 		s.lines = append(s.lines, string(r.JSON))
+		s.table.take(r.Key, r.JSON)
 	} else if !strings.Contains(r.Lost.Error(), "is missing or null") { // as the time of an outer join's row may be
 		s.lost = cmp.Or(s.lost, r.Lost)
 	}
@@ -147,6 +149,8 @@ func (s *stream) settle(err error) error {
 			s.op.Shrink()
 		case n == 1 && !pending:
 			err = s.saveAndLoad()
+		case n < 6 && !pending:
+			s.update(false)
 		case !pending:
 			return nil
 		default:
@@ -159,6 +163,7 @@ func (s *stream) settle(err error) error {
 
 // run pushes all messages, and then lets time pass until no row waits for it.
 func (s *stream) run() error {
+	s.table = foldedRows{}
 	if err := s.newOperator(); err != nil {
 		return err
 	}
@@ -192,6 +197,10 @@ func (s *stream) run() error {
 			_, waits := query.AsWindowed(s.op).NextDue(side)
 			due = due || waits
 		}
+	}
+	if s.plan.Live {
+		s.update(true)
+		s.lines = s.table.lines()
 	}
 	return s.lost
 }

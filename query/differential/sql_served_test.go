@@ -161,6 +161,7 @@ func TestServedPipelinesAreTheirQueriesAfterKills(t *testing.T) {
 	if !testkit.All() {
 		r.wanted = []string{
 			"WITH", "nested subquery", "UNION ALL", "groups in a subquery", "row_number", "frame", "WITH ORDINALITY",
+			"live totals",
 		}
 	}
 	r.load = func(d *dataset) {
@@ -168,6 +169,9 @@ func TestServedPipelinesAreTheirQueriesAfterKills(t *testing.T) {
 		server = startWith(t, slices.DeleteFunc(slices.Clone(d.records), func(r record) bool { return !isOfTable(r) }))
 	}
 	r.check = func(s *statement) (int, string) {
+		if live := *s; live.goLive(data) == "" && !live.holdsRows { // or the last messages would be in some rows
+			*s = live
+		}
 		if s.asPipeline == "" {
 			return -1, ""
 		}
@@ -200,7 +204,9 @@ func TestServedPipelinesAreTheirQueriesAfterKills(t *testing.T) {
 		for s, least := range running {
 			most, err := server.send(s.perWindows, s.params)
 			problem := fmt.Sprint(err)
-			if err == nil {
+			if err == nil && s.live {
+				problem = server.awaitTable(name(s), s, s.readRows(most))
+			} else if err == nil {
 				problem = server.awaitRows(name(s), s, least, s.readRows(most))
 			}
 			if problem != "" && !refusedText.MatchString(problem) {

@@ -41,6 +41,10 @@ type statement struct {
 	perWindows string // the query that gives the same rows
 	options    string // of the pipeline
 	sorted     bool   // the order within its windows is defined, and the first column tells them apart
+
+	live      bool // the pipeline updates a table: see goLive
+	holdsRows bool // and some of them wait for event time
+	lacksTime bool // see generator.untimed
 }
 
 // ofPipeline is for comparing the rows of asPipeline with those of perWindows.
@@ -840,6 +844,7 @@ func (b *builder) setPipeline(text string, ranks bool, l limits) {
 		}
 		b.options += ")"
 	}
+	b.lacksTime = b.untimed
 	switch b.refusal = b.updates || b.timing == mixedTime; {
 	case b.refusal, b.untimed:
 	case ranks:

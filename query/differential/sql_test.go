@@ -290,12 +290,15 @@ func TestPipelinesAreTheirQueries(t *testing.T) {
 	var saves, pauses int
 	r := trial{count: statementCount(1400, 4000, 30_000), load: func(d *dataset) { data = d }}
 	r.check = func(s *statement) (int, string) {
+		if problem := s.goLive(data); problem != "" {
+			return -1, problem
+		}
 		if s.asPipeline == "" {
 			p, err := data.compile("CREATE PIPELINE p INTO p AS "+s.texts[ayder], s.params)
 			if err == nil {
 				_, err = p.Operator(p.tables)
 			}
-			if err == nil && s.refusal {
+			if err == nil && s.refusal && !p.plan.Live {
 				return -1, "it would have to update rows, but is accepted as a pipeline"
 			}
 			return -1, ""
@@ -317,7 +320,7 @@ func TestPipelinesAreTheirQueries(t *testing.T) {
 		}
 		return len(want), s.ofPipeline().difference(s.readRows(run.lines), s.readRows(want))
 	}
-	r.wanted = pipelineClauses
+	r.wanted = slices.Concat(pipelineClauses, liveClauses)
 	if testkit.All() {
 		r.wanted = slices.Concat(r.wanted, formNames(false))
 	}
