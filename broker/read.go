@@ -28,6 +28,26 @@ func (l *Loop) Reader() Reader { return l.reader }
 // Cache reads single records. The server gives it its limit.
 func (b *Broker) Cache() *recordcache.Cache { return &b.cache }
 
+// CloseCaches frees the cache of records and the indexes of tables, and stops their timers.
+func (b *Broker) CloseCaches() {
+	b.cache.Close()
+	b.env.Tables.Close()
+}
+
+// cached implements eval.Env.Cached.
+func (b *Broker) cached(r Reader) Reader { return cachedReader{r, b.cache.Over(r)} }
+
+type cachedReader struct {
+	Reader
+	single recordcache.Reader
+}
+
+func (r cachedReader) Read(
+	s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool,
+) (uint64, error) {
+	return r.single.Read(s, offset, end, block, visit)
+}
+
 // ReadCost is an estimate of a job's work in the log's files, as a number of bytes.
 //
 // Short reads have workers of their own, so that they never wait for the pages of a replay. The work on a request's

@@ -1467,9 +1467,9 @@ paths:
                           properties:
                             topic: {type: string}
                             rows: {type: integer, format: int64}
-                            memory_bytes: {type: integer, format: int64, description: "part of the pipeline's"}
+                            memory_bytes: {type: integer, format: int64, description: 'of the index of its keys, which all who use the table share'}
                             keyless: {type: integer, format: int64, description: 'messages that were ignored because they have no key, since the table was last loaded'}
-                            skipped: {type: integer, format: int64, description: "messages that do not decode, since then; each removes its key's row"}
+                            skipped: {type: integer, format: int64, description: "lookups that found a message which does not decode, and so no row"}
                             first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
                       positions:
                         type: array
@@ -4585,6 +4585,7 @@ components:
         from_ts_ms: {type: integer, format: int64, minimum: 0, description: 'only messages with at least this ts_ms. A pipeline starts each partition at the first such message, or else at its end, and reads all that follow'}
         to_ts_ms: {type: integer, format: int64, minimum: 0, description: 'only messages with a lower ts_ms; not in pipelines'}
         allowed_lateness_ms: {type: integer, format: int64, minimum: 0, description: 'stop looking for messages that were stored more than this after `to_ts_ms`. By default none is missed; see `/docs/reference-queries`'}
+        changes: {type: boolean, default: false, description: 'read all messages of a compacted topic, and not only the newest of each key; not in pipelines'}
         start: {enum: [earliest, latest], default: earliest, description: 'only in pipelines: where to start in the partitions that exist. Not with offsets, `group` or `from_ts_ms`'}
         partition: {type: integer, format: int64, minimum: -1, description: 'omitted or -1: all'}
         group: {$ref: '#/components/schemas/GroupName', description: start at this group's committed offsets}

@@ -259,10 +259,10 @@ func (w *InputWatch) catchUp() {
 	w.flush()
 	for i := 0; w.row != nil && i < len(w.lookups); i++ {
 		l, table := &w.lookups[i], w.row.tables[i]
-		if l.luck == hasMatched || l.missing == 0 || table.stats.Rows == 0 {
+		if l.luck == hasMatched || l.missing == 0 || table.example == nil {
 			continue
 		}
-		if c := &w.row.counts.lookups[i]; c.example != nil && c.shape != shapeOf(table.exampleKey()) {
+		if c := &w.row.counts.lookups[i]; c.example != nil && c.shape != shapeOf(table.example) {
 			l.luck = cannotMatch
 		} else if c.example != nil || l.luck == untried {
 			l.luck = hasNotMatched

@@ -2,6 +2,7 @@ package query
 
 import (
 	"hash/maphash"
+	"iter"
 	"math/bits"
 )
 
@@ -105,6 +106,21 @@ func (t *keyTable[T]) remove(id int32) {
 	*place = s.next
 	s.next, t.free = t.free, id
 	t.count--
+}
+
+// all yields the items in no order. The one at hand may be removed.
+func (t *keyTable[T]) all() iter.Seq[int32] {
+	return func(yield func(int32) bool) {
+		for bucket := range t.buckets.len {
+			for id := *t.buckets.at(bucket); id != none; {
+				next := t.slots.at(id).next
+				if !yield(id) {
+					return
+				}
+				id = next
+			}
+		}
+	}
 }
 
 func (t *keyTable[T]) footprint() footprint {

@@ -3,255 +3,187 @@ package query
 import (
 	"bytes"
 	"encoding/binary"
-	"hash/crc32"
+	"slices"
 
 	"ayder/internal/codec"
 )
 
-// LookupTable holds the newest row of each key of a topic. It belongs to one goroutine.
-//
-// Within a partition, the newest message is the last one. A key is in several partitions if its topic has grown, or
-// its producers partition differently; then the message that was stored last wins. So partitions may be read in any
-// order, as long as all have been read to their ends before Settle.
+// TableSource is the topic of a lookup.
+type TableSource interface {
+	// Keys returns its index, which has at least what the topic had at the last call of Read that found nothing.
+	Keys() (*KeyIndex, error)
+	// Read returns a message, which is valid until the next call of either method, or nil if it has been removed.
+	Read(Place) (*Message, error)
+}
+
+// LookupTable finds the rows of one lookup, by its topic's KeyIndex. It remembers its latest answers, so a popular row
+// is decoded once, and a step of a pipeline gets one answer for each key. It belongs to one goroutine.
 type LookupTable struct {
-	encode  func(b []byte, m *Message) ([]byte, error)
-	meaning string
-	reader  *tableReader // whose method encode is
+	reader *tableReader
+	source TableSource // nil: it has only the rows that it remembers
+	facts  indexFacts
+	err    error
 
 	arena      arena
-	entries    keyTable[lookupEntry]
-	partitions []lookupList // the rows of each, by offset
-	deleted    lookupList   // keys without a row, which hide older rows of other partitions until Settle
-	stats      LookupStats
-	encoded    []byte
-	formerKeys bool // its rows were put by the rules of 0.8.0
+	answers    keyTable[lookupAnswer]
+	bytesMax   int  // of those; 0: it forgets none until the next Begin
+	formerKeys bool // they are by the rules of 0.8.0
 
-	keyFields [2]string // the first names that keys with a single field have had
-	merged    bool      // since there are two, a row has replaced that of another key
+	stats      LookupStats
+	matched    bool
+	example    []byte // the spelling of some row's key, until it has matched; may be nil
+	exampleFor indexVersion
+
+	entries []indexEntry
+	encoded []byte
 
 	recording uint32 // the number of the current recording; 0: there is none
 	found     []byte
 }
 
-// LookupStats describes a table, and the messages that it has read.
+// LookupStats describes a table.
 type LookupStats struct {
 	Rows         int
 	Keyless      uint64 // messages that were ignored, because they have no key
-	Skipped      uint64 // messages that do not decode; each has removed the row of its key
+	Skipped      uint64 // times that a key's newest message did not decode, so that it had no row
 	FirstSkipped Skip
 }
 
-type lookupEntry struct {
-	offset, storedMs uint64
-	data             arenaSpan // its key, then its row
-	keyBytes         uint32
-	partition        uint32
-	previous, next   int32  // in its list
-	recordedIn       uint32 // see LookupTable.recording
-	deleted          bool
-	tombstone        bool   // else a deleted one does not decode
-	form             uint16 // a hash of the message's key, since several keys may have one spelling
+type lookupAnswer struct {
+	data       arenaSpan // its key, then its row
+	keyBytes   uint32
+	recordedIn uint32 // see LookupTable.recording
+	found      bool
 }
 
-type lookupList struct{ first, last int32 }
-
-var emptyLookupList = lookupList{none, none}
-
-// newLookupTable takes what encodes a message's row. Tables of equal meaning make the same rows of the same messages.
-func newLookupTable(encode func(b []byte, m *Message) ([]byte, error), meaning string) *LookupTable {
-	t := &LookupTable{encode: encode, meaning: meaning}
-	t.Clear()
-	return t
+func newLookupTable(r *tableReader) *LookupTable {
+	return &LookupTable{reader: r, answers: newKeyTable[lookupAnswer]()}
 }
 
-// Clear empties the table, and gives its memory back.
-func (t *LookupTable) Clear() {
-	*t = LookupTable{
-		encode: t.encode, meaning: t.meaning, reader: t.reader,
-		entries: newKeyTable[lookupEntry](), deleted: emptyLookupList,
+// Open is for a query. The table remembers about so many bytes of answers.
+func (t *LookupTable) Open(source TableSource, bytesMax int) {
+	t.Begin(source, 0)
+	t.bytesMax = bytesMax
+}
+
+// Begin is for a step of a pipeline. It keeps earlier answers if they still hold, and have no more than bytesMax.
+func (t *LookupTable) Begin(source TableSource, bytesMax int) {
+	keys, err := source.Keys()
+	if t.source, t.err = source, err; err != nil {
+		return
+	}
+	facts, former := keys.facts(), t.reader.rules.former()
+	if facts.version != t.facts.version || former != t.formerKeys || t.MemoryBytes() > bytesMax {
+		t.forget()
+	}
+	t.facts, t.formerKeys = facts, former
+	t.stats.Rows, t.stats.Keyless = facts.rows, facts.keyless
+	t.findExample()
+}
+
+func (t *LookupTable) forget() {
+	if t.answers.count > 0 {
+		t.arena, t.answers = arena{}, newKeyTable[lookupAnswer]()
 	}
 }
 
-// Adopt takes over the rows of old and reports true, if they mean the same here. old is empty afterwards.
-func (t *LookupTable) Adopt(old *LookupTable) bool {
-	if t.meaning != old.meaning {
-		return false
-	}
-	encode, reader := t.encode, t.reader
-	*t = *old
-	t.encode, t.reader = encode, reader
-	old.Clear()
-	return true
-}
+// Err is why a row could not be read since Begin. All that was computed since is then void.
+func (t *LookupTable) Err() error { return t.err }
 
 // Stats takes constant time.
 func (t *LookupTable) Stats() LookupStats { return t.stats }
 
-// MemoryBytes is about what the table holds on the heap. It takes constant time.
-func (t *LookupTable) MemoryBytes() int { return t.footprint().held + cap(t.encoded) }
-
-func (t *LookupTable) footprint() footprint { return t.arena.footprint().plus(t.entries.footprint()) }
-
-// Put takes the next message of a partition.
-func (t *LookupTable) Put(m *Message) {
-	if !m.HasKey {
-		t.stats.Keyless++
-		return
-	}
-	e := lookupEntry{offset: m.Offset, storedMs: m.StoredMs, partition: m.Partition, deleted: m.Tombstone}
-	e.tombstone, e.form = m.Tombstone, uint16(crc32.ChecksumIEEE(m.Key))
-	var row []byte
-	if !m.Tombstone {
-		var err error
-		if row, err = t.encode(t.encoded[:0], m); err != nil { // an older row would be a wrong answer
-			t.stats.Skipped++
-			t.stats.FirstSkipped.Note(m, err)
-			row, e.deleted = nil, true
-		} else if cap(row) <= arenaChunkBytes {
-			t.encoded = row
-		}
-	}
-	t.put(e, t.indexKey(m.Key), row)
+// MemoryBytes is about what the table holds on the heap, without the index. It takes constant time.
+func (t *LookupTable) MemoryBytes() int {
+	return t.arena.footprint().held + t.answers.footprint().held + cap(t.encoded)
 }
 
-func (t *LookupTable) put(e lookupEntry, key, row []byte) {
-	hash := t.entries.hash(key)
-	if id := t.locate(hash, key); id != none {
-		old := t.entries.at(id)
-		t.merged = t.merged || (t.keyFields[1] != "" && e.form != old.form && !e.deleted && !old.deleted)
-		if !e.replaces(old) {
-			return
-		}
-		t.remove(id)
-	}
-	if t.arena.isFragmented() {
-		t.each(func(e *lookupEntry) { t.arena.move(&e.data) })
-	}
-	e.data, e.keyBytes = t.arena.keep(key, row), uint32(len(key))
-	list := t.listOf(&e)
-	e.previous, e.next = list.last, none
-	id := t.entries.add(hash, e)
-	if list.last == none {
-		list.first = id
-	} else {
-		t.entries.at(list.last).next = id
-	}
-	list.last = id
-	if !e.deleted {
-		t.stats.Rows++
-	}
-}
-
-func (e *lookupEntry) replaces(old *lookupEntry) bool {
-	if e.form != old.form && e.tombstone != old.tombstone { // it deletes only its own key, as in compaction
-		return old.tombstone
-	}
-	if e.partition == old.partition || e.storedMs == old.storedMs {
-		return e.partition >= old.partition
-	}
-	return e.storedMs > old.storedMs
-}
-
-func (t *LookupTable) listOf(e *lookupEntry) *lookupList {
-	if e.deleted {
-		return &t.deleted
-	}
-	for len(t.partitions) <= int(e.partition) {
-		t.partitions = append(t.partitions, emptyLookupList)
-	}
-	return &t.partitions[e.partition]
-}
-
-func (t *LookupTable) remove(id int32) {
-	e := t.entries.at(id)
-	list := t.listOf(e)
-	if e.previous == none {
-		list.first = e.next
-	} else {
-		t.entries.at(e.previous).next = e.next
-	}
-	if e.next == none {
-		list.last = e.previous
-	} else {
-		t.entries.at(e.next).previous = e.previous
-	}
-	if !e.deleted {
-		t.stats.Rows--
-	}
-	t.arena.release(e.data)
-	t.entries.remove(id)
-}
-
-// each visits all entries, those of a partition by offset.
-func (t *LookupTable) each(visit func(*lookupEntry)) {
-	walk := func(list lookupList) {
-		for id := list.first; id != none; id = t.entries.at(id).next {
-			visit(t.entries.at(id))
-		}
-	}
-	walk(t.deleted)
-	for _, list := range t.partitions {
-		walk(list)
-	}
-}
-
-// DropBefore removes the rows that came from a partition's messages before an offset.
-func (t *LookupTable) DropBefore(partition uint32, offset uint64) {
-	if int(partition) >= len(t.partitions) {
-		return
-	}
-	for list := &t.partitions[partition]; list.first != none && t.entries.at(list.first).offset < offset; {
-		t.remove(list.first)
-	}
-}
-
-// Settle forgets the deleted keys, and gives memory back if most of it is unused. No message that is put later may be
-// older than one of another partition that was put before.
-func (t *LookupTable) Settle() {
-	for t.deleted.first != none {
-		t.remove(t.deleted.first)
-	}
-	if !t.footprint().isSparse() {
-		return
-	}
-	dense := newLookupTable(t.encode, t.meaning)
-	t.each(func(e *lookupEntry) { dense.put(*e, t.key(e), t.row(e)) })
-	t.arena, t.entries = dense.arena, dense.entries
-	t.partitions = dense.partitions
-}
-
-func (t *LookupTable) key(e *lookupEntry) []byte { return t.arena.get(e.data)[:e.keyBytes] }
-func (t *LookupTable) row(e *lookupEntry) []byte { return t.arena.get(e.data)[e.keyBytes:] }
-
-func (t *LookupTable) locate(hash uint32, key []byte) int32 {
-	return t.entries.find(hash, func(e *lookupEntry) bool { return bytes.Equal(t.key(e), key) })
-}
-
-// find returns the row of a key. It is valid until the table changes.
+// find returns the row of a key. It is valid until the next call.
 func (t *LookupTable) find(key []byte) (row []byte, ok bool) {
-	id := t.locate(t.entries.hash(key), key)
+	hash := t.answers.hash(key)
+	id := t.answers.find(hash, func(a *lookupAnswer) bool {
+		return bytes.Equal(t.arena.get(a.data)[:a.keyBytes], key)
+	})
 	if id == none {
+		if t.source == nil || t.err != nil {
+			return nil, false
+		}
+		if t.bytesMax > 0 && t.MemoryBytes() > t.bytesMax {
+			t.forget()
+		}
+		row, ok = t.fetch(key)
+		id = t.remember(hash, key, row, ok)
+	}
+	a := t.answers.at(id)
+	if !a.found {
 		return nil, false
 	}
-	e := t.entries.at(id)
-	if e.deleted {
-		return nil, false
-	}
-	row = t.row(e)
-	if e.recordedIn != t.recording {
-		e.recordedIn = t.recording
+	row = t.arena.get(a.data)[a.keyBytes:]
+	if a.recordedIn != t.recording {
+		a.recordedIn = t.recording
 		t.found = append(binary.AppendUvarint(t.found, uint64(len(key))), key...)
 		t.found = append(binary.AppendUvarint(t.found, uint64(len(row))), row...)
 	}
 	return row, true
 }
 
-// Record begins a new recording of the rows that lookups find. The table must not change until Found has been taken.
+func (t *LookupTable) remember(hash uint32, key, row []byte, found bool) int32 {
+	return t.answers.add(hash, lookupAnswer{data: t.arena.keep(key, row), keyBytes: uint32(len(key)), found: found})
+}
+
+// fetch reads and decodes the newest message of a key.
+func (t *LookupTable) fetch(key []byte) (row []byte, ok bool) {
+	m := t.newest(key)
+	if m == nil {
+		return nil, false
+	}
+	row, err := t.reader.appendRow(t.encoded[:0], m)
+	if err != nil { // an older row would be a wrong answer
+		t.stats.Skipped++
+		t.stats.FirstSkipped.Note(m, err)
+		return nil, false
+	}
+	if t.matched = true; cap(row) <= arenaChunkBytes {
+		t.encoded = row
+	}
+	return row, true
+}
+
+// newest returns nil if the key has no row. The index has only hashes, and spells some keys alike that a lookup tells
+// apart, so the message's own key decides.
+func (t *LookupTable) newest(key []byte) *Message {
+	var removed []Place
+search:
+	for t.err == nil {
+		var keys *KeyIndex
+		if keys, t.err = t.source.Keys(); t.err != nil {
+			break
+		}
+		t.entries = t.candidates(keys, key)
+		for _, e := range t.entries {
+			if slices.Contains(removed, e.place()) {
+				continue
+			}
+			var m *Message
+			if m, t.err = t.source.Read(e.place()); m == nil { // the index will have what has replaced it
+				removed = append(removed, e.place())
+				continue search
+			}
+			if bytes.Equal(t.spell(m.Key), key) {
+				return m
+			}
+		}
+		break
+	}
+	return nil
+}
+
+// Record begins a new recording of the rows that lookups find.
 func (t *LookupTable) Record() {
 	t.found = nil
 	t.recording++
 	if t.recording == 0 {
-		t.each(func(e *lookupEntry) { e.recordedIn = 0 })
+		t.forget()
 		t.recording = 1
 	}
 }
@@ -259,13 +191,16 @@ func (t *LookupTable) Record() {
 // Found encodes the rows that were found since Record, each once.
 func (t *LookupTable) Found() []byte { return t.found }
 
-// Replay replaces the rows by those of Found, so that the same lookups get the same answers. It reports false if they
-// are damaged.
+// Replay leaves the table just the rows of Found until the next Begin, so that the same lookups get the same answers.
+// It reports false if they are damaged.
 func (t *LookupTable) Replay(found []byte) bool {
-	t.Clear()
+	t.forget()
+	t.source, t.facts.version = nil, indexVersion{}
+	t.recording = 0
 	r := codec.NewReader(found)
 	for r.Len() > 0 {
-		t.put(lookupEntry{}, r.Prefixed(), r.Prefixed())
+		key := r.Prefixed()
+		t.remember(t.answers.hash(key), key, r.Prefixed(), true)
 	}
 	return r.Done()
 }

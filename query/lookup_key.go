@@ -95,51 +95,52 @@ func (s *keySpeller) unwrap(v Value) (Value, bool) {
 	return scalarValue(only), true
 }
 
-// indexKey is the key under which the table has the row of a message. It is valid until the next call.
-func (t *LookupTable) indexKey(key []byte) []byte {
+// appendKey appends the spelling of a message's key.
+func (s *keySpeller) appendKey(b []byte, keys *keyReader, key []byte) []byte {
+	v := keys.read(key)
+	if v.kind == Null {
+		s.dropped = nil
+		return append(b, key...)
+	}
+	return s.appendSpelling(b, v)
+}
+
+// spell returns the key by which the lookup finds a message. It is valid until the next call.
+func (t *LookupTable) spell(key []byte) []byte {
 	r := t.reader
-	t.formerKeys = r.rules.former()
 	if t.hasRawKeys() {
 		return key
 	}
-	v := r.keys.read(key)
-	if v.kind == Null {
-		return key
-	}
-	r.spelt = r.speller.appendSpelling(r.spelt[:0], v)
-	t.noteKeyField(r.speller.dropped)
+	r.spelt = r.speller.appendKey(r.spelt[:0], &r.keys, key)
 	return r.spelt
 }
 
-// noteKeyField takes the name of a key's only field, or nil.
-func (t *LookupTable) noteKeyField(name []byte) {
-	switch name = name[:min(len(name), exampleKeyBytes)]; {
-	case name == nil || string(name) == t.keyFields[0]:
-	case t.keyFields[0] == "":
-		t.keyFields[0] = string(name)
-	case t.keyFields[1] == "":
-		t.keyFields[1] = string(name)
+// candidates returns the rows that may have a key, the newest first. The index drops the name of a key's only field,
+// and decodes keys that the lookup may take as they are.
+func (t *LookupTable) candidates(keys *KeyIndex, key []byte) []indexEntry {
+	r := t.reader
+	isRaw := t.hasRawKeys() || (r.keys.declared == "" && hasSchemaID(key))
+	if r.speller.keepsNames && !isRaw {
+		r.speller.keepsNames = false
+		r.spelt = r.speller.appendSpelling(r.spelt[:0], StringValue(key))
+		r.speller.keepsNames, key = true, r.spelt
 	}
+	return keys.find(t.entries[:0], key, isRaw)
 }
 
 // mergedKeys describes a table that has taken keys such as {"user":7} and {"order":7} for one. Else it is "".
 func (t *LookupTable) mergedKeys(l *Lookup) string {
-	if !t.merged {
+	if !t.facts.merged || t.hasRawKeys() || t.reader.speller.keepsNames {
 		return ""
 	}
 	return fmt.Sprintf("the table %s has keys with the field %s and keys with %s, and some have the same value; name "+
 		"the field, as in ON %s._key.%[2]s = …, or write WITH (key_format = 'text') after the topic",
-		l.Topic, validUTF8([]byte(t.keyFields[0])), validUTF8([]byte(t.keyFields[1])), l.Name)
+		l.Topic, validUTF8([]byte(t.facts.keyFields[0])), validUTF8([]byte(t.facts.keyFields[1])), l.Name)
 }
 
 // hasRawKeys reports whether the table goes by the bytes of its keys.
 func (t *LookupTable) hasRawKeys() bool {
 	return t.reader.rules.former() || t.reader.keys.declared == KeysAsText
-}
-
-// Outdated reports whether the table must be read again, because its operator has changed to other rules.
-func (t *LookupTable) Outdated() bool {
-	return t.stats.Rows > 0 && t.formerKeys != t.reader.rules.former()
 }
 
 // findRow looks a value up, which is not null. It leaves its last spelling in r.key.

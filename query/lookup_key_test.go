@@ -27,7 +27,7 @@ func TestALookupKeepsDistinctKeysApart(t *testing.T) {
 
 		// A producer has changed to other keys, and deleted the former ones.
 		{"l ON l._key = x", []string{`7`, one, `{"id":7}`, two, `7`, ``}, `[{"v":2}]`},
-		{"l ON l._key = x", []string{`7`, one, wrapped7, two, wrapped7, ``}, `[{"v":null}]`},
+		{"l ON l._key = x", []string{`7`, one, wrapped7, two, wrapped7, ``}, `[{"v":1}]`}, // as after compaction
 		{"l ON l._key = x", []string{`7`, one, wrapped7, `no JSON`}, `[{"v":null}]`},
 
 		{"l ON l._key.a = x AND l._key.b = 'z'", []string{`{"b":"z","a":"7"}`, one}, `[{"v":1}]`},

@@ -44,7 +44,7 @@ func shapeOf(spelt []byte) keyShape {
 	case bytes.HasPrefix(spelt, []byte(`{"`)) && new(jsonscan.Scanner).Valid(spelt):
 		var sum keyShape
 		for name := range members(spelt) {
-			sum += keyShape(crc32.ChecksumIEEE(name)) + 2
+			sum += shapeOfField(name)
 		}
 		return sum
 	case isBinary(spelt):
@@ -52,6 +52,8 @@ func shapeOf(spelt []byte) keyShape {
 	}
 	return plainKey
 }
+
+func shapeOfField(name []byte) keyShape { return keyShape(crc32.ChecksumIEEE(name)) + 2 }
 
 func showKey(spelt []byte, shape keyShape) string {
 	short, rest := spelt[:min(len(spelt), exampleKeyBytes)], ""
@@ -64,24 +66,29 @@ func showKey(spelt []byte, shape keyShape) string {
 	return "'" + strings.ToValidUTF8(string(short), "") + rest + "'"
 }
 
-// exampleKey is the key of a row. There must be one.
-func (t *LookupTable) exampleKey() []byte {
-	for _, list := range t.partitions {
-		if list.first != none {
-			return t.key(t.entries.at(list.first))
-		}
+// findExample reads the key of some row, for the description of a lookup that has never matched.
+func (t *LookupTable) findExample() {
+	if t.matched || t.exampleFor == t.facts.version {
+		return
 	}
-	panic("bug: the table has no row")
+	t.example, t.exampleFor = nil, t.facts.version
+	if t.facts.rows == 0 {
+		return
+	}
+	var m *Message
+	if m, t.err = t.source.Read(t.facts.example); m != nil && m.HasKey {
+		t.example = append([]byte{}, t.spell(m.Key)...)
+	}
 }
 
 // neverMatched describes a lookup that has found nothing. unlike says that its first key and the table's are not even
 // of one shape.
 func neverMatched(l *Lookup, t *LookupTable, c *lookupCount) (text string, unlike bool) {
 	text = fmt.Sprintf("the lookup in %s has never matched", l.Topic)
-	if t.stats.Rows == 0 { // they are not in memory now
+	if t.example == nil {
 		return text, false
 	}
-	has := t.exampleKey()
+	has := t.example
 	theirs := shapeOf(has)
 	text += ": the table has keys such as " + showKey(has, theirs)
 	if c.example == nil {
@@ -128,12 +135,7 @@ func (r *selectRow) checkLookups() error {
 			return &ExprError{At: r.Lookups[i].At, Message: text}
 		}
 		text, unlike := r.neverMatched(i)
-		if !unlike {
-			continue
-		}
-		shape := r.counts.lookups[i].shape
-		t.each(func(e *lookupEntry) { unlike = unlike && (e.deleted || shapeOf(t.key(e)) != shape) })
-		if unlike {
+		if unlike && !t.facts.mayHave(r.counts.lookups[i].shape) {
 			return &ExprError{At: r.Lookups[i].At, Message: text}
 		}
 	}

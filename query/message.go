@@ -20,7 +20,7 @@ type Message struct {
 	Value     []byte
 	Headers   []Header // only for a filter or a statement that reads them
 	Tombstone bool     // its value is null, which deletes its key
-	StoredMs  uint64   // only for a LookupTable: when the server stored it; a producer may have chosen TimeMs
+	StoredMs  uint64   // only for a KeyIndex: when the server stored it; a producer may have chosen TimeMs
 }
 
 // PartitionKey tells the partitions of a source apart. In a single topic it is the partition's number.

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ayder/query"
+	"ayder/query/querytest"
 	"ayder/query/schema"
 	"ayder/query/sql"
 )
@@ -34,8 +35,9 @@ func keySchema(id uint32) (schema.Schema, bool) {
 // keyed yields keys and values in turn. An empty value is a tombstone.
 func keyed(keysAndValues ...string) iter.Seq[*query.Message] {
 	return func(yield func(*query.Message) bool) {
-		for m := range slices.Chunk(keysAndValues, 2) {
-			if !yield(&query.Message{HasKey: true, Key: []byte(m[0]), Value: []byte(m[1]), Tombstone: m[1] == ""}) {
+		for i, m := range slices.Collect(slices.Chunk(keysAndValues, 2)) {
+			key, value := []byte(m[0]), []byte(m[1])
+			if !yield(&query.Message{Offset: uint64(i), HasKey: true, Key: key, Value: value, Tombstone: m[1] == ""}) {
 				return
 			}
 		}
@@ -64,10 +66,13 @@ func compileKeyed(t *testing.T, text string, table iter.Seq[*query.Message]) (*q
 		t.Fatal(err)
 	}
 	tables := p.NewTables()
-	for _, into := range tables {
-		for m := range table {
-			into.Put(m)
+	for i, into := range tables {
+		i += len(p.Streams())
+		declared, keys := p.Tables()[i].Keys, formats[i].(query.KeyedFormat).Keys
+		if declared != nil && declared.Type == query.KeysAsText { // as on a server
+			declared = nil
 		}
+		into.Open(querytest.NewTable(declared, keys, table), 0)
 	}
 	return p, tables
 }

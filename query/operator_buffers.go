@@ -62,12 +62,14 @@ func (o *selectJoinOperator) BufferBytes() int {
 // SchemaBytes implements Operator.
 func (o *selectJoinOperator) SchemaBytes() int { return o.rest.SchemaBytes() }
 
-// BufferBytes is about what the table's decoder holds.
-func (t *LookupTable) BufferBytes() int { return t.reader.bufferBytes() }
+// BufferBytes is about what the table's decoder and answers hold.
+func (t *LookupTable) BufferBytes() int { return t.reader.bufferBytes() + t.MemoryBytes() }
 
 // DropBuffers drops those, and the message that the decoder still points to.
 func (t *LookupTable) DropBuffers() {
-	r := t.reader // in place, because encode is its method
+	t.forget()
+	t.encoded, t.entries = nil, nil
+	r := t.reader
 	rules, keepsNames := r.rules, r.speller.keepsNames
 	*r = *newTableReader(r.tableLayout, make([]Value, len(r.values)), r.counts)
 	r.rules, r.speller.keepsNames = rules, keepsNames

@@ -73,6 +73,10 @@ type Source struct {
 	// What the keys of a statement's table are; its Type may also be KeysAsText or KeysAsInteger. Nil: each says so.
 	Keys *Decode `json:"-"`
 
+	Changes bool `json:"changes"` // of a compacted topic, in place of its current rows
+	// If not nil, no row is wanted whose _key equals none of these. Each FindsKeys.
+	OnlyKeys []Value `json:"-"`
+
 	searched [2]map[string]uint64 // the offsets between which a search looks
 }
 

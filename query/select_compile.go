@@ -1,10 +1,8 @@
 package query
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -266,11 +264,8 @@ func (p *Program) NewTables() (tables []*LookupTable) {
 	}
 	for i, l := range p.layouts[len(p.From):p.firstUnnest()] {
 		r := newTableReader(l, make([]Value, l.size()), newColumnCounts(l))
-		decode, _ := json.Marshal([]*Decode{p.Lookups[i].Decode, p.Lookups[i].Keys}) // they have only texts and numbers
 		r.speller.keepsNames = p.Lookups[i].Key == nil
-		t := newLookupTable(r.appendRow, l.keptMeaning()+string(decode)+strconv.FormatBool(r.speller.keepsNames))
-		t.reader = r
-		tables = append(tables, t)
+		tables = append(tables, newLookupTable(r))
 	}
 	return tables
 }

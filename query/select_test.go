@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"ayder/query"
+	"ayder/query/querytest"
 	"ayder/query/sql"
 )
 
@@ -43,11 +44,13 @@ func (all topics) compile(t testing.TB, statement string) (*query.Program, []*qu
 	}
 	tables := p.NewTables()
 	for i, table := range tables {
-		for m := range all.messages(p.Tables()[len(p.Streams())+i].Topic) {
-			table.Put(m)
-		}
+		all.open(table, p.Tables()[len(p.Streams())+i].Topic)
 	}
 	return p, tables
+}
+
+func (all topics) open(table *query.LookupTable, topic string) {
+	table.Open(querytest.NewTable(nil, query.JSONFormat(), all.messages(topic)), 0)
 }
 
 func (all topics) run(t testing.TB, statement string, l query.Limits) (*query.Rows, []string) {

@@ -45,9 +45,7 @@ func (all topics) program(statement string) (*query.Program, []*query.LookupTabl
 	}
 	tables := p.NewTables()
 	for i, table := range tables {
-		for m := range all.messages(p.Tables()[len(p.Streams())+i].Topic) {
-			table.Put(m)
-		}
+		all.open(table, p.Tables()[len(p.Streams())+i].Topic)
 	}
 	return p, tables, nil
 }

@@ -167,7 +167,7 @@ func (s *Server) Serve() error {
 	err := l.Serve()
 	stop()
 	s.broker.Abandon() // the node may have been stopped before its loops began
-	s.broker.Cache().Close()
+	s.broker.CloseCaches()
 	s.aborting.Lock()
 	defer s.aborting.Unlock()
 	return errors.Join(err, s.store.close())

@@ -8,6 +8,7 @@
 //	failover  the same when a cluster's leader is killed
 //	save      the longest produce while such a state is saved, and for as long without a save
 //	dedupe    the memory for ten million ids in a server of 1 GiB, and the seconds until it reads again after kill -9
+//	lookups   the processor time of a query by key among ten million in 2 GiB, and the memory of ten pipelines on them
 //	quiet     how long after a window's end its row comes, if no message follows
 //	idle      the server's share of a core with a thousand idle pipelines
 //	topics    the server's processor time for a message, over ten thousand topics and in one
@@ -38,6 +39,7 @@ var parts = []part{
 	{"failover", func(c *config) error { return c.eachLargeState(3, c.resume) }},
 	{"save", func(c *config) error { return c.eachLargeState(1, c.save) }},
 	{"dedupe", (*config).duplicates},
+	{"lookups", (*config).lookups},
 	{"quiet", (*config).quiet},
 	{"idle", (*config).idle},
 	{"topics", (*config).topics},
@@ -106,7 +108,7 @@ func choose(names []string) (chosen []part, _ error) {
 	for _, name := range names {
 		i := slices.IndexFunc(parts, func(p part) bool { return p.name == name })
 		if i < 0 {
-			return nil, fmt.Errorf("%q is none of crash, failover, save, dedupe, quiet, idle and topics", name)
+			return nil, fmt.Errorf("%q is none of crash, failover, save, dedupe, lookups, quiet, idle and topics", name)
 		}
 		chosen = append(chosen, parts[i])
 	}

@@ -16,7 +16,7 @@ func TestEveryFigureIsMeasured(t *testing.T) {
 	var out strings.Builder
 	flags := strings.Join(testkit.SmallLog, " ")
 	err := run([]string{"-shrink=100", "-ayder=" + proc.Binary(t), "-dir=" + t.TempDir(), "-args=" + flags}, &out)
-	if err != nil || strings.Count(out.String(), "\n") != 18 {
+	if err != nil || strings.Count(out.String(), "\n") != 23 {
 		t.Fatalf("%v\n%s", err, &out)
 	}
 }

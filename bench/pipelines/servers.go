@@ -96,9 +96,13 @@ func (s *servers) postMany(conn *testkit.Client, from, to int, request func(i in
 }
 
 // await polls the pipeline "p" until done.
-func (s *servers) await(done func(pipetest.Description) bool) (d pipetest.Description) {
+func (s *servers) await(done func(pipetest.Description) bool) pipetest.Description {
+	return s.awaitNamed("p", done)
+}
+
+func (s *servers) awaitNamed(name string, done func(pipetest.Description) bool) (d pipetest.Description) {
 	s.ok(testkit.Poll(s.ctx, func() bool {
-		s.call("GET", "/broker/pipelines/p?consistency=leader", "", &d)
+		s.call("GET", "/broker/pipelines/"+name+"?consistency=leader", "", &d)
 		if d.State == "failed" || d.Late+d.Lost > 0 {
 			s.ok(fmt.Errorf("the pipeline has failed, or missed messages: %+v", d))
 		}

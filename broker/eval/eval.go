@@ -24,6 +24,7 @@ type Env struct {
 	StateMemory  *StateMemory
 	QueryMemory  *QueryMemory
 	Chains       *Chains
+	Tables       TableIndexes
 	BufferMemory *StateMemory // for what pipelines keep from one turn to the next
 
 	Now             func() uint64 // the log's time, which is at least what any clock has shown
@@ -36,6 +37,8 @@ type Env struct {
 	MayReadSchema func(_ engine.PipelineCreator, id uint32) bool
 	// KeepCompressed returns a Reader whose Read may leave those sections compressed for which keep returns true.
 	KeepCompressed func(r Reader, keep func(record.Section) bool) Reader
+	// Cached returns a Reader whose Read is for one message, and keeps it and its neighbours in memory.
+	Cached func(r Reader) Reader
 	// Patiently returns a Reader that waits out a short failure of the tier store, while patient returns true.
 	Patiently func(r Reader, patient func() bool) Reader
 }

@@ -44,6 +44,14 @@ const (
 	mergePagesBytes    = 4 << 20   // bytes of messages after which a merge copies no more, over all partitions
 )
 
+// Limits of tables.
+const (
+	tableIdleTime     = 10 * time.Minute // after which an index that nobody uses is dropped
+	tableCheckEvery   = time.Second      // for those
+	tableAnswersBytes = 2 << 20          // that a pipeline's lookup keeps from one step to the next
+	tableSkipMessages = 1024             // replaced ones, which a scan passes over before it seeks instead
+)
+
 // Limits of time ranges.
 const (
 	seekEndRun      = 16              // messages in a row past a range and its lateness, which end it

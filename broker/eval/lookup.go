@@ -1,116 +1,106 @@
 package eval
 
 import (
-	"cmp"
-
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/record"
 	"ayder/query"
 )
 
-// tableLoader keeps a lookup's table equal to the newest messages of a topic.
-type tableLoader struct {
-	*query.LookupTable
-	topic   *engine.Topic // nil: it has not begun
-	extents []extent      // by partition
+// openTable is one query's or pipeline's use of a tableIndex. It implements query.TableSource, and must be closed.
+type openTable struct {
+	env   *Env
+	index *tableIndex
+	user  indexUser
+	topic *engine.Topic
 
-	aimedMs  uint64 // the log's time when the extents got their ends
-	complete bool   // it has reached such ends before
-	// Until this time, compaction removes no tombstone that it has yet to read, unless the topic's settings change.
-	safeUntilMs uint64
+	reader Reader          // of the worker at hand
+	round  uint64          // that it waits for; 0: none
+	keys   *query.KeyIndex // nil: it has to catch up
+
+	bytes   int // of the index, at the last call of fits
+	page    scanPage
+	message query.Message
 }
 
-// aim makes what the topic has now the goal of load, and drops the rows that retention or a purge has removed.
-func (l *tableLoader) aim(env *Env, topic *engine.Topic) {
-	if l.topic == nil || l.topic.ID() != topic.ID() {
-		l.restart()
-	}
-	if l.topic != topic {
-		l.topic, l.safeUntilMs = topic, 0
-	}
-	l.aimedMs = env.Now()
-	for n := range topic.Partitions() {
-		p := topic.Partition(n)
-		if int(n) == len(l.extents) {
-			l.extents = append(l.extents, extent{stream: p.Stream(), name: topic.Name()})
-		}
-		at, st := &l.extents[n], p.Stats()
-		at.next, at.end = max(at.next, st.Floor), st.Next
-		l.DropBefore(n, st.Floor)
-	}
+func newOpenTable(env *Env, topic *engine.Topic, source *query.Source, by indexUser) *openTable {
+	return &openTable{env: env, index: env.Tables.acquire(env, topic, source.Keys, by), user: by, topic: topic}
 }
 
-func (l *tableLoader) restart() {
-	l.Clear()
-	*l = tableLoader{LookupTable: l.LookupTable}
+func (t *openTable) close() { t.env.Tables.release(t.env, t.index, t.user) }
+
+// aim makes what the topic has now the goal of load.
+func (t *openTable) aim() { t.round, t.keys = t.index.nextRound(), nil }
+
+// load reads a page into the index, unless it has reached the goal, which sets keys.
+func (t *openTable) load() (err error) {
+	if t.keys == nil {
+		t.keys, err = t.index.load(t.env, t.round, t.reader, &t.page)
+	}
+	return err
 }
 
-// load reads a page of messages into the table, and reports whether it had reached its goal before.
-func (l *tableLoader) load(env *Env, reader Reader, page *scanPage) (done bool, err error) {
-	page.reset()
-	for i := range l.extents {
-		if at := &l.extents[i]; at.next < at.end {
-			return false, l.loadPage(env, reader, page, at)
-		}
-	}
-	l.Settle()
-	// Half of the time, because the nodes' clocks may differ.
-	l.complete, l.safeUntilMs = true, l.aimedMs+l.topic.Compaction().TombstoneMs/2
-	return true, nil
+func (t *openTable) fits() bool {
+	t.bytes = int(t.index.memoryBytes())
+	return t.env.Tables.charge(t.index, int64(t.bytes))
 }
 
-func (l *tableLoader) loadPage(env *Env, reader Reader, page *scanPage, at *extent) error {
-	from := at.next
-	s := scan{Input: &Input{topics: []*engine.Topic{l.topic}}, engine: env.Engine}
-	err := page.fill(reader, at, scanPageMessages, scanPageBytes, func() error { return s.skipDeleted(at) })
-	if err != nil {
-		return err
+// Keys implements query.TableSource. There is little to read here: its user has loaded the index just before.
+func (t *openTable) Keys() (keys *query.KeyIndex, err error) {
+	for t.keys == nil && err == nil {
+		err = t.load()
 	}
-	var m query.Message
-	at.label(&m)
-	for i, stored := range page.messages {
-		page.get(i, &m)
-		m.StoredMs = cmp.Or(stored.frameMs, stored.timeMs) // a rocket topic has no frames
-		l.Put(&m)
+	return t.keys, err
+}
+
+// Read implements query.TableSource.
+func (t *openTable) Read(p query.Place) (*query.Message, error) {
+	at := extent{
+		stream: record.Stream{Topic: t.topic.ID(), Partition: p.Partition}, name: t.topic.Name(),
+		next: p.Offset, end: p.Offset + 1,
 	}
-	if at.next-from == uint64(len(page.messages)) {
+	t.page.reset()
+	err := t.page.fill(t.env.Cached(t.reader), &at, 1, 1, func() error {
+		at.next = at.end
 		return nil
+	})
+	if err != nil || len(t.page.messages) == 0 {
+		t.aim()
+		return nil, err
 	}
-	// Messages were removed. What has replaced them may lie beyond the goal, and if they were tombstones, the table
-	// would keep their keys for ever. Like any consumer's first pass, its own must be shorter than tombstones stay.
-	topic := env.Engine.TopicByID(l.topic.ID())
-	if topic == nil {
-		return s.topicDeleted(at)
-	}
-	if l.complete && (topic != l.topic || env.Now() >= l.safeUntilMs) {
-		l.restart()
-	}
-	l.aim(env, topic)
-	return nil
+	at.label(&t.message)
+	t.page.get(0, &t.message)
+	return &t.message, nil
 }
 
-// loadTable reads all of a source's topic into a table, which then counts against the task's memory. It fails if the
-// time or the memory does not suffice, because a part of a table would give wrong rows.
-func (t *Task) loadTable(source int, w *Worker, table *query.LookupTable) error {
-	in := &t.Inputs[source]
-	l, limits := tableLoader{LookupTable: table}, t.limits()
-	l.aim(t.env, in.Topic())
-	reader, page := pausingReader{t.reader(0, w), t.pause}, &w.pages[0]
-	for {
-		done, err := l.load(t.env, reader, page)
-		w.pool.scanned.Add(uint64(len(page.messages)))
-		switch {
-		case err != nil:
-			return err
-		case !t.holdMemory(table.MemoryBytes()):
-			return t.memoryRefusal(problem.BadQuery.With("table %q does not fit in the query's memory of %d MiB; use "+
-				"fewer of its columns, or give the server more memory", l.topic.Name(), t.memory.refusedAtMiB()))
-		case done:
-			t.reserved, t.heldBytes = t.reserved+table.MemoryBytes(), 0
-			in.extents = l.extents // for the progress
-			return nil
-		case limits.Expired():
-			return problem.BadQuery.With("reading table %q exceeds the time limit; raise timeout_ms", l.topic.Name())
-		}
+// openTable brings the index of a topic up to date. It fails if the time or the memory does not suffice, because a part
+// of a table would give wrong rows.
+func (t *Task) openTable(topic *engine.Topic, source *query.Source) (*openTable, error) {
+	table := newOpenTable(t.env, topic, source, indexUser{})
+	table.reader = pausingReader{t.reader(0, t.worker), t.pause}
+	table.aim()
+	err := t.catchUp(table)
+	if table.page = (scanPage{}); err != nil {
+		table.close()
+		return nil, err
 	}
+	return table, nil
+}
+
+func (t *Task) catchUp(table *openTable) error {
+	for limits := t.limits(); table.fits(); {
+		if table.keys != nil {
+			return nil
+		}
+		if limits.Expired() {
+			return problem.BadQuery.With("reading the keys of %q exceeds the time limit; run the query again, which "+
+				"goes on from there, or raise timeout_ms", table.topic.Name())
+		}
+		if err := table.load(); err != nil {
+			return err
+		}
+		t.worker.pool.scanned.Add(uint64(len(table.page.messages)))
+	}
+	return problem.BadQuery.With("the keys of %q do not fit in memory, at about 40 bytes each; give the server more "+
+		"(--memory-limit). Its changes need none: read those with the option changes = true", table.topic.Name())
 }

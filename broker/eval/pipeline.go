@@ -133,6 +133,7 @@ func (r *Executor) Spec() *engine.PipelineSpec { return r.pipe.Spec() }
 
 // Close returns the executor's memory to the budgets.
 func (r *Executor) Close() {
+	r.closeTables()
 	r.claim.resize(0)
 	r.buffers.resize(0)
 }
@@ -255,7 +256,7 @@ func (r *Executor) compile(revision uint32, text []byte) (d definition, _ error)
 
 // use makes d the definition that runs.
 func (r *Executor) use(d definition) {
-	keepTables(d.tables, r.tables)
+	r.closeTables()
 	r.definition, r.goal = d, nil
 	r.watch.Follow(d.op)
 	if d.flusher != nil {

@@ -26,20 +26,24 @@ func (r *Executor) keepOrDropBuffers() {
 
 // dropBuffers drops the pages and the tables' decoders. The operator points into the pages until it has shrunk.
 func (r *Executor) dropBuffers() {
-	for i := range r.tables {
-		r.tables[i].DropBuffers()
+	for _, t := range r.tables {
+		if t.DropBuffers(); t.open != nil {
+			t.open.page, t.open.message = scanPage{}, query.Message{}
+		}
 	}
 	r.dropPages()
-	r.tablePage, r.droppedBytes = scanPage{}, 0
+	r.droppedBytes = 0
 }
 
 func (r *Executor) bufferBytes() int64 {
-	n := cap(r.arena) + cap(r.rows)*pipeRowBytes + max(r.pagesBytes(), r.droppedBytes) + r.tablePage.memoryBytes()
+	n := cap(r.arena) + cap(r.rows)*pipeRowBytes + max(r.pagesBytes(), r.droppedBytes)
 	if r.op != nil {
 		n += r.op.BufferBytes()
 	}
-	for i := range r.tables {
-		n += r.tables[i].BufferBytes()
+	for _, t := range r.tables {
+		if n += t.BufferBytes(); t.open != nil {
+			n += t.open.page.memoryBytes()
+		}
 	}
 	return int64(n)
 }

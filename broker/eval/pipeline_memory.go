@@ -107,14 +107,14 @@ type MemoryShortage struct {
 func (e *MemoryShortage) Error() string {
 	text := fmt.Sprintf("it waits for %.1f MiB of the pipelines' memory", float64(e.Bytes)/(1<<20))
 	if e.Tables {
-		text += ", which must also hold all rows of the tables that it joins"
+		text += ", which must also hold the keys of the tables that it joins"
 	}
 	return text
 }
 
 // memoryBytes is what counts against the budget. A plain filter of JSON has nothing here, and never waits.
 func (r *Executor) memoryBytes() (n int64) {
-	n = r.tablesBytes() + int64(r.schemaBytes)
+	n = int64(r.schemaBytes)
 	if r.remembers {
 		n += int64(r.op.MemoryBytes())
 	}
@@ -135,10 +135,11 @@ func (r *Executor) fits() bool {
 // checkMemory returns a *MemoryShortage unless the state fits. That asks for room to grow, or the pipeline would come
 // back for only a few messages; but for no more than half of what the budget could ever add.
 func (r *Executor) checkMemory() error {
-	if r.fits() {
+	n := r.lackingForTables()
+	if r.fits() && n == 0 {
 		return nil
 	}
-	n := r.memoryBytes()
+	n += r.memoryBytes()
 	growth := n / 8
 	if most := r.claim.budget.most(r.claim.tenant, n+growth); most >= n {
 		growth = min(growth, (most-n)/2)

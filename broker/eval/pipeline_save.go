@@ -108,7 +108,7 @@ func (r *Executor) addJournal(s *Step) {
 func (r *Executor) summary() engine.PipelineSummary {
 	return engine.PipelineSummary{
 		Scanned: r.counts.Scanned, Skipped: r.counts.Skipped, Late: r.counts.Late,
-		StateBytes: uint64(r.op.StateBytes()), MemoryBytes: uint64(r.memoryBytes() - r.tablesBytes()),
+		StateBytes: uint64(r.op.StateBytes()), MemoryBytes: uint64(r.memoryBytes()),
 		WatermarkMs: summarizeWatermarks(r.watermarks()), Revision: r.savedRevision,
 	}
 }

@@ -17,14 +17,21 @@ import (
 // It is no part of the state, but a cache of the topic that has its name now. A step's record holds the rows that its
 // lookups found, so a replay needs nothing of the topic, and a change that no message looks up costs no write.
 type pipeTable struct {
-	name string
-	tableLoader
+	*query.LookupTable
+	source *query.Source
+	open   *openTable // nil until it is loaded
+}
+
+func (t *pipeTable) close() {
+	if t.open != nil {
+		t.open.close()
+		t.open = nil
+	}
 }
 
 // tableWork is how far an executor has come with its tables, before and after a step reads.
 type tableWork struct {
-	loading   bool // the messages of the last scan wait for the tables
-	tablePage scanPage
+	loading bool // the messages of the last scan wait for the tables
 
 	found     []byte                 // what the step's lookups found, as far as it is in no record yet
 	foundSent int                    // bytes of it in the records before the step's own
@@ -35,7 +42,7 @@ type tableWork struct {
 type TableReport struct {
 	Topic string
 	query.LookupStats
-	MemoryBytes int
+	MemoryBytes int // of its index, which it may share
 }
 
 // operatorWithTables makes what runs a plan, and the empty tables that it reads.
@@ -50,7 +57,7 @@ func (p *Plan) operatorWithTables(lookup schema.Lookup) (op query.Operator, tabl
 	}
 	empty := program.NewTables()
 	for i, s := range p.Lookups() {
-		tables = append(tables, pipeTable{s.Topic, tableLoader{LookupTable: empty[i]}})
+		tables = append(tables, pipeTable{LookupTable: empty[i], source: s})
 	}
 	op, err = program.Operator(empty)
 	return op, tables, p.statement.located(err)
@@ -84,23 +91,16 @@ func (e *MissingTable) Error() string {
 // checkTables returns a *MissingTable, or nil.
 func (r *Executor) checkTables() error {
 	for i := range r.tables {
-		if _, err := findTable(r.env.Engine, r.tables[i].name); err != nil {
+		if _, err := findTable(r.env.Engine, r.tables[i].source.Topic); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// keepTables spares a new definition loading what the old one has.
-func keepTables(tables, old []pipeTable) {
-	for i := range tables {
-		for j := range old {
-			if t, o := &tables[i], &old[j]; t.name == o.name && o.topic != nil && t.Adopt(o.LookupTable) {
-				o.LookupTable = t.LookupTable
-				t.tableLoader, o.topic = o.tableLoader, nil
-				break
-			}
-		}
+func (r *Executor) closeTables() {
+	for i := range r.tables {
+		r.tables[i].close()
 	}
 }
 
@@ -109,30 +109,33 @@ func keepTables(tables, old []pipeTable) {
 func (r *Executor) loadTables() (ready bool, err error) {
 	for i := range r.tables {
 		t := &r.tables[i]
-		topic, err := findTable(r.env.Engine, t.name)
+		topic, err := findTable(r.env.Engine, t.source.Topic)
 		if err != nil {
 			return false, err
 		}
-		if t.Outdated() {
-			t.restart()
+		if t.open == nil || t.open.topic.ID() != topic.ID() {
+			t.close()
+			r.trimClaim() // what it has reserved on its return may be meant for the index
+			t.open = newOpenTable(r.env, topic, t.source, indexUser{true, r.claim.tenant})
+			t.open.aim()
+		} else if !r.loading {
+			t.open.aim()
 		}
-		if !r.loading || t.topic == nil || t.topic.ID() != topic.ID() {
-			t.aim(r.env, topic)
-		}
+		t.open.reader = r.reader
 	}
 	for i, left := 0, pipeTableBytes; i < len(r.tables); {
-		done, err := r.tables[i].load(r.env, r.reader, &r.tablePage)
-		if err != nil {
+		t := r.tables[i].open
+		if err := t.load(); err != nil {
 			return false, err
 		}
-		left -= r.tablePage.size()
-		r.usedBytes += r.tablePage.size()
-		if !r.fits() || (left <= 0 && !done) {
+		left -= t.page.size()
+		r.usedBytes += t.page.size()
+		if !t.fits() || (left <= 0 && t.keys == nil) {
 			r.loading = true
-			r.waitsFor = timeWait{kind: waitTable, input: r.tables[i].name}
+			r.waitsFor = timeWait{kind: waitTable, input: t.topic.Name()}
 			return false, nil
 		}
-		if done {
+		if t.keys != nil {
 			i++
 		}
 	}
@@ -151,10 +154,16 @@ func (r *Executor) flushWithTables() error {
 // withTables does work that may look rows up. It leaves what that has found in r.found.
 func (r *Executor) withTables(work func() error) error {
 	r.before = r.summary()
-	for i := range r.tables {
-		r.tables[i].Record()
+	for _, t := range r.tables {
+		t.Begin(t.open, r.env.Memory.Share(tableAnswersBytes))
+		t.Record()
 	}
-	if err := work(); err != nil || r.foundBytes() == 0 {
+	err := work()
+	for _, t := range r.tables {
+		err = cmp.Or(t.Err(), err)
+		t.open.keys = nil // so that it keeps none alive that have started over
+	}
+	if err != nil || r.foundBytes() == 0 {
 		return err
 	}
 	for i := range r.tables {
@@ -204,7 +213,7 @@ func (r *Executor) replayFound(d *codec.Reader, flags byte) {
 	r.recovery.found = nil
 	if flags&stepFound == 0 {
 		for i := range r.tables {
-			r.tables[i].Clear()
+			r.tables[i].Replay(nil)
 		}
 		return
 	}
@@ -222,17 +231,28 @@ func (r *Executor) replayFound(d *codec.Reader, flags byte) {
 	d.Require(all.Done())
 }
 
-func (r *Executor) tablesBytes() (n int64) {
-	for i := range r.tables {
-		n += int64(r.tables[i].MemoryBytes())
+// lackingForTables is 0 if their indexes fit the budget, and otherwise what the pipeline needs for them.
+func (r *Executor) lackingForTables() (n int64) {
+	fit := true
+	for _, t := range r.tables {
+		if t.open != nil {
+			fit = t.open.fits() && fit
+			n += r.env.Tables.lacking(t.open.index)
+		}
 	}
-	return n
+	if fit {
+		return 0
+	}
+	return max(n, 1)
 }
 
 func (r *Executor) reportTables() (all []TableReport) {
-	for i := range r.tables {
-		t := &r.tables[i]
-		all = append(all, TableReport{t.name, t.Stats(), t.MemoryBytes()})
+	for _, t := range r.tables {
+		report := TableReport{Topic: t.source.Topic, LookupStats: t.Stats()}
+		if t.open != nil {
+			report.MemoryBytes = t.open.bytes
+		}
+		all = append(all, report)
 	}
 	return all
 }

@@ -140,7 +140,7 @@ func TestALookupSeesEveryEarlierChange(t *testing.T) {
 	f.put(2, `{"v":20}`)
 	s.wantLookups("- - 20 3")
 	report, _ := s.Report()
-	if got := report.Tables[0]; got.Topic != "t" || got.Rows != 2 || got.Skipped != 1 || got.FirstSkipped.Offset != 5 {
+	if got := report.Tables[0]; got.Topic != "t" || got.Rows != 3 || got.Skipped != 1 || got.FirstSkipped.Offset != 5 {
 		t.Errorf("%+v", got)
 	}
 
@@ -173,7 +173,7 @@ func TestATableIsLoadedAgainOnlyIfItMayHaveMissedATombstone(t *testing.T) {
 	f.put(0, `{"v":3}`)
 	f.compact(false)
 	s.wantLookups("3 1")
-	if f.read != 101 {
+	if f.read > 110 {
 		t.Errorf("%d messages of the table were read", f.read)
 	}
 	f.put(1, "")
@@ -334,49 +334,87 @@ func TestAPipelineWaitsForATableThatWasDeleted(t *testing.T) {
 	s.wantLookups("3 -")
 }
 
-func TestATableThatDoesNotFitWaitsForAnotherStatement(t *testing.T) {
+func TestPipelinesShareTheKeysOfATable(t *testing.T) {
+	const keys = 1000
 	f := newTableStore(t)
-	f.env.StateMemory = NewStateMemory(2 << 20)
-	const sql = `SELECT count(*) FROM l r JOIN TABLE t ON t._key = r.id WHERE t.%s IS NOT NULL
-		GROUP BY r.id, TUMBLE(r.ts, INTERVAL '1 second')`
-	s := f.lookingUp(fmt.Sprintf(sql, "pad"))
-	f.put(0, padded(1, 1))
+	for id := range keys {
+		f.put(id, padded(1, 1000))
+	}
+	var pipelines []*stepper
+	for i := range 10 {
+		s := f.pipeline(fmt.Sprint("p", i), statement(enriching), "l")
+		s.worker.readers[0] = f
+		pipelines = append(pipelines, s)
+	}
 	f.produceTo("l", 0, timed(0, 1)...)
-	s.drain()
-	for id := range 30 {
-		f.put(id, padded(id, 100<<10))
+	for _, s := range pipelines {
+		if s.drain(); len(s.rows) != 1 || s.rows[0] != `{"id":0,"v":1}` {
+			t.Errorf("%q", s.rows)
+		}
 	}
-	f.produceTo("l", 0, timed(1, 2)...)
-	err := s.run().Err
-	if !errors.As(err, new(*MemoryShortage)) || !strings.Contains(err.Error(), "tables") || s.counts.Scanned != 1 {
-		t.Fatalf("%v, after %d messages", err, s.counts.Scanned)
+	used, _ := f.env.StateMemory.Use()
+	if used < 30*keys || used > 60*keys || f.read > keys+20 || f.env.QueryMemory.Used() > 0 {
+		t.Errorf("they have reserved %d bytes, and read %d messages", used, f.read)
 	}
-	s.update(engine.PipelineUpdate{Text: []byte("{" + statement(fmt.Sprintf(sql, "v")) + "}")})
-	s.restart()
-	if read := s.drain(); read != 2 {
-		t.Errorf("%d messages were read", read)
+	for _, s := range pipelines {
+		s.Close()
 	}
-	if used, _ := f.env.StateMemory.Use(); used == 0 || used > 100<<10 {
-		t.Errorf("it has reserved %d bytes", used)
+	if left, _ := f.env.StateMemory.Use(); left > 0 || f.env.QueryMemory.Used() < used {
+		t.Errorf("afterwards the pipelines have %d bytes, and the queries %d", left, f.env.QueryMemory.Used())
 	}
 }
 
-func TestAReplacementLoadsATableOnlyForOtherColumns(t *testing.T) {
+func TestAPipelineWaitsUntilTheKeysOfItsTableFit(t *testing.T) {
 	f := newTableStore(t)
-	f.put(0, `{"v":1,"w":2}`)
+	f.env.StateMemory = NewStateMemory(60 << 10)
+	other := memoryClaim{budget: f.env.StateMemory}
+	other.resize(40 << 10)
+	s := f.lookingUp(enriching)
+	f.put(0, `{"v":1}`)
+	s.wantLookups("1")
+	for id := range 1000 {
+		f.put(id, `{"v":2}`)
+	}
+	f.produceTo("l", 0, timed(1, 2)...)
+	err := s.run().Err
+	shortage, _ := errors.AsType[*MemoryShortage](err)
+	if shortage == nil || !strings.Contains(err.Error(), "tables") || s.counts.Scanned != 1 {
+		t.Fatalf("%v, after %d messages", err, s.counts.Scanned)
+	}
+	other.resize(0)
+	s.restart()
+	s.WantedBytes = shortage.Bytes
+	if read := s.drain(); read != 2 || s.rows[len(s.rows)-1] != `{"id":1,"v":2}` {
+		t.Errorf("%d messages were read: %q", read, s.rows)
+	}
+}
+
+func TestAReplacementKeepsTheKeysOfItsTable(t *testing.T) {
+	f := newTableStore(t)
+	for id := range 100 {
+		f.put(id, `{"v":1,"w":2}`)
+	}
 	s := f.lookingUp(enriching)
 	s.wantLookups("1")
-	for _, c := range []struct {
-		column, want string
-		read         int
-	}{{"t.v + 10 AS v", "11", 1}, {"t.w AS v", "2", 2}} {
-		sql := strings.Replace(enriching, "t.v", c.column, 1)
-		s.update(engine.PipelineUpdate{Text: []byte("{" + statement(sql) + "}")})
-		s.wantLookups(c.want)
-		if f.read != c.read {
-			t.Errorf("%+v: %d messages of the table were read", c, f.read)
-		}
+	s.update(engine.PipelineUpdate{Text: []byte("{" + statement(strings.Replace(enriching, "t.v", "t.w AS v", 1)) + "}")})
+	if s.wantLookups("2"); f.read > 110 {
+		t.Errorf("%d messages of the table were read", f.read)
 	}
+}
+
+// Compaction removes the row after the index has named it.
+func TestAKeyThatIsReplacedWhileItIsLookedUpIsFound(t *testing.T) {
+	f := newTableStore(t)
+	f.put(0, `{"v":1}`)
+	f.put(1, `{"v":1}`)
+	s := f.lookingUp(enriching)
+	s.wantLookups("1")
+	f.onRead = func() {
+		f.put(1, `{"v":2}`)
+		f.compact(false)
+	}
+	f.put(2, `{"v":1}`)
+	s.wantLookups("1 2")
 }
 
 // The rows of a subquery's windows take several steps, and each of those looks some of them up.

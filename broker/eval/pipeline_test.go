@@ -35,9 +35,11 @@ func newStore(t *testing.T, partitions uint32, topics ...string) *store {
 		Engine: engine.New(engine.Config{Shards: 1}), Logger: slog.Default(), StepBytesMax: 1 << 20,
 		Stamp: clock, VisibleBeforeMs: func() uint64 { return clock() + 1 },
 		StateMemory: NewStateMemory(0), BufferMemory: NewStateMemory(0),
+		QueryMemory: NewQueryMemory(nil), Cached: func(r Reader) Reader { return r },
 		Chains: &Chains{Wake: func(uint32) {}}, Upgraded: func() bool { return true },
 		MayReadSchema: func(engine.PipelineCreator, uint32) bool { return true },
 	}}
+	t.Cleanup(f.env.Tables.Close)
 	f.env.Now = func() uint64 { return f.env.Stamp() + f.agedMs }
 	for _, name := range append(topics, "out") {
 		f.commit(func(s *engine.Shard, b *record.Batch) (any, error) {
@@ -128,6 +130,7 @@ func (s *stepper) into() *engine.Partition { return s.env.Engine.Partition(s.pip
 // restart replaces the executor, as a crash does.
 func (s *stepper) restart() {
 	s.Close()
+	s.f.env.Tables.Close()
 	s.Executor = NewExecutor(s.env, s.env.Engine.PipelineByID(s.pipe.ID()), s.progress())
 }
 

@@ -63,6 +63,8 @@ func NewPlan(env *Env, d Definition, checkSchema func(*engine.Schema) error) (*P
 			return nil, problem.BadQuery.With(endless, "to_offset")
 		case s.ToTsMs != nil:
 			return nil, problem.BadQuery.With(endless, "to_ts_ms")
+		case s.Changes:
+			return nil, problem.BadQuery.With("changes applies only to queries and joins: a pipeline always reads them")
 		}
 		if err := s.CheckUnits(); err != nil && p.SQL == "" { // a statement can say epoch_ms()
 			return nil, queryError(err)

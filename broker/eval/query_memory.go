@@ -24,8 +24,10 @@ func NewQueryMemory(limit func() int64) *QueryMemory {
 	return &QueryMemory{limit: limit}
 }
 
-// Used is what the running queries hold.
+// Used is what the running queries hold, with the indexes of tables that no pipeline has.
 func (m *QueryMemory) Used() int64 { return m.used.Load() }
+
+func (m *QueryMemory) exceeded() bool { return m.Used() > m.limit() }
 
 // most is what one query can have if it is alone.
 func (m *QueryMemory) most() int { return int(m.limit() / 8 * 7) }
@@ -69,7 +71,7 @@ func (c *queryClaim) resize(n int) bool {
 // checkBudget stops a large query, even if it has ceased to grow, when clients have stored so much that the budget is
 // exceeded.
 func (c *queryClaim) checkBudget() {
-	c.overdrawn = c.bytes > queryMemorySmall && c.budget.Used() > c.budget.limit()
+	c.overdrawn = c.bytes > queryMemorySmall && c.budget.exceeded()
 }
 
 func (c *queryClaim) release() {
@@ -91,7 +93,10 @@ func (t *Task) holdMemory(bytes int) bool {
 	for i := range t.worker.pages {
 		bytes += cap(t.worker.pages[i].bytes)
 	}
-	if !t.memory.resize(t.reserved + bytes) {
+	for _, table := range t.tables {
+		bytes += table.MemoryBytes()
+	}
+	if !t.resize(t.reserved + bytes) {
 		return false
 	}
 	t.heldBytes = bytes
@@ -101,7 +106,11 @@ func (t *Task) holdMemory(bytes int) bool {
 // reserve takes memory that the task keeps until it ends.
 func (t *Task) reserve(bytes int) bool {
 	t.reserved += bytes
-	return t.memory.resize(t.reserved + t.heldBytes)
+	return t.resize(t.reserved + t.heldBytes)
+}
+
+func (t *Task) resize(bytes int) bool {
+	return t.env.Tables.makeRoom(func() bool { return t.memory.resize(bytes) })
 }
 
 // memoryRefusal is the error of a task that has run out of memory. tooLarge is that of one that was alone.

@@ -1,7 +1,6 @@
 package eval
 
 import (
-	"cmp"
 	"iter"
 
 	"ayder/broker/problem"
@@ -23,7 +22,8 @@ type extent struct {
 
 	unsought uint64 // offsets from end on that may still be in the time range: see seekEnd
 
-	mark bookmark
+	mark    bookmark
+	current *currentRows // nil: all messages are wanted
 
 	committed bool // first is the group's, if it has committed anything
 	headers   bool // messages are wanted with their headers
@@ -213,7 +213,11 @@ func (s *scan) topicDeleted(at *extent) error {
 	if s.pattern != nil {
 		return nil
 	}
-	return problem.UnknownTopic.With("topic %q was deleted", at.name)
+	return errTopicDeleted(at.name)
+}
+
+func errTopicDeleted(name string) error {
+	return problem.UnknownTopic.With("topic %q was deleted", name)
 }
 
 // between is a part of the same partition.
@@ -228,7 +232,7 @@ type scanPage struct {
 	record   record.Record
 	large    int // bytes of key and value above which they are left out; 0: never
 
-	malformed error // of a compressed section, during fill
+	failed error // during fill
 }
 
 // pageMessage says where a message is in the page's bytes: its key, its value, then any headers.
@@ -254,13 +258,16 @@ func (p *scanPage) reset() {
 // fill adds messages from at.next on until the page reaches the given number of messages or bytes. It adds none only at
 // the end of the extent. pass advances at.next past deleted messages.
 func (p *scanPage) fill(r Reader, at *extent, most, mostBytes int, pass func() error) error {
-	for had := len(p.messages); len(p.messages) == had && at.next < at.end; {
+	at.skipReplaced()
+	for had := len(p.messages); len(p.messages) == had && at.next < at.end; at.skipReplaced() {
 		_, err := r.Read(at.stream, at.next, at.end, true, func(sec record.Section) bool {
 			return p.add(at, &sec, most, mostBytes)
 		})
-		err, p.malformed = cmp.Or(err, p.malformed), nil
 		if err != nil {
 			return ReadProblem(err)
+		}
+		if err, p.failed = p.failed, nil; err != nil {
+			return err
 		}
 		if len(p.messages) == had && at.next < at.end {
 			if err := pass(); err != nil {
@@ -274,15 +281,24 @@ func (p *scanPage) fill(r Reader, at *extent, most, mostBytes int, pass func() e
 // add copies a section's messages from at.next on; false when the page is full, or messages are missing before the
 // section.
 func (p *scanPage) add(at *extent, sec *record.Section, most, mostBytes int) bool {
-	if IsGap(sec) {
+	switch {
+	case at.current != nil && sec.Base+uint64(sec.Count) <= at.next:
+		return at.next-sec.Base <= uint64(sec.Count)+tableSkipMessages
+	case at.current != nil && IsGap(sec):
+		at.current.index.distrust()
+		p.failed = errRowRemoved
+		return false
+	case IsGap(sec):
 		at.next = sec.Base
 	}
 	if sec.Base > at.next {
 		return false
 	}
 	if sec.IsCompressed() {
-		p.malformed = p.addBatch(at, sec)
-		return p.malformed == nil && len(p.messages) < most && len(p.bytes) < mostBytes
+		if err := p.addBatch(at, sec); err != nil {
+			p.failed = ReadProblem(err)
+		}
+		return p.failed == nil && len(p.messages) < most && len(p.bytes) < mostBytes
 	}
 	it := at.recordsOf(sec)
 	for at.next < at.end && it.Read(&p.record) {
@@ -297,8 +313,14 @@ func (p *scanPage) add(at *extent, sec *record.Section, most, mostBytes int) boo
 			at.markIn(sec, &it)
 			return false
 		}
+		if from := at.next; at.current != nil {
+			if at.skipReplaced(); at.next >= min(at.end, sec.Base+uint64(sec.Count)) {
+				break
+			}
+			it.Skip(int(at.next - from))
+		}
 	}
-	return true
+	return at.next < at.end
 }
 
 // addBatch decompresses a section into the page, and adds all its messages from at.next on, without their headers.
@@ -318,6 +340,7 @@ func (p *scanPage) addBatch(at *extent, sec *record.Section) (err error) {
 			copy(p.bytes[m.key:], r.Key) // over the value's size, which lay between them
 		}
 		at.next++
+		at.skipReplaced()
 	}
 	return batch.Err()
 }

@@ -99,7 +99,7 @@ func (s *Statement) program(lookup schema.Lookup) (*query.Program, error) {
 		if err != nil {
 			return nil, s.ErrorAt(t.At, problem.BadQuery.With("%s", optionNames.Replace(err.Error())))
 		}
-		keys, err := keyFormatOf(t, lookup)
+		keys, err := keyFormatOf(t.Keys, lookup)
 		if err != nil {
 			return nil, s.ErrorAt(t.At, problem.BadQuery.With("%s", keyOptionNames.Replace(err.Error())))
 		}
@@ -122,12 +122,12 @@ func formatOf(t *query.Table, lookup schema.Lookup) (query.Format, error) {
 	return f, err
 }
 
-// keyFormatOf is formatOf for the table's keys.
-func keyFormatOf(t *query.Table, lookup schema.Lookup) (query.Format, error) {
-	if t.Keys == nil || t.Keys.Type == query.KeysAsText || t.Keys.Type == query.KeysAsInteger {
+// keyFormatOf is formatOf for a table's keys.
+func keyFormatOf(keys *query.Decode, lookup schema.Lookup) (query.Format, error) {
+	if keys == nil || keys.Type == query.KeysAsText || keys.Type == query.KeysAsInteger {
 		return schema.DetectKeys(lookup), nil
 	}
-	return schema.Compile(t.Keys, lookup)
+	return schema.Compile(keys, lookup)
 }
 
 var keyOptionNames = strings.NewReplacer("decode.type", "key_format", "decode.", "key_", "decode: ", "keys: ")

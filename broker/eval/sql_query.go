@@ -108,7 +108,8 @@ func (q *SQLQuery) run(t *Task, w *Worker, limits query.Limits) (*query.Rows, er
 		return nil, err
 	}
 	tables := program.NewTables()
-	if err := q.loadTables(t, w, tables); err != nil {
+	t.tables = tables
+	if err := q.openTables(t, tables); err != nil {
 		return nil, err
 	}
 	var scans []*scan
@@ -134,18 +135,27 @@ func (q *SQLQuery) run(t *Task, w *Worker, limits query.Limits) (*query.Rows, er
 			return nil, s.err
 		}
 	}
+	for _, table := range tables {
+		if table.Err() != nil {
+			return nil, table.Err()
+		}
+	}
 	return rows, q.located(err)
 }
 
-func (q *SQLQuery) loadTables(t *Task, w *Worker, tables []*query.LookupTable) error {
+func (q *SQLQuery) openTables(t *Task, tables []*query.LookupTable) error {
 	for i, table := range tables {
 		source := len(q.Select.Streams()) + i
 		if err := q.checkLookup(i, &t.Inputs[source]); err != nil {
 			return err
 		}
-		if err := t.loadTable(source, w, table); err != nil {
+		in := &t.Inputs[source]
+		open, err := t.openTable(in.Topic(), in.source)
+		if err != nil {
 			return err
 		}
+		t.atEnd, in.extents = append(t.atEnd, open.close), nil
+		table.Open(open, t.env.QueryMemory.most()/8/len(tables))
 	}
 	return nil
 }

@@ -49,6 +49,9 @@ type Task struct {
 	patternBytes int // of those, for the partitions of patterns
 	heldBytes    int // besides those
 
+	tables []*query.LookupTable
+	atEnd  []func()
+
 	verdicts map[uint32]error // of CheckSchema, by id
 	refusal  error            // the first of them
 }
@@ -66,7 +69,7 @@ func (t *Task) Run(ctx context.Context, env *Env, w *Worker) (answer []byte, err
 	t.ctx = ctx
 	t.worker = w
 	t.memory = queryClaim{budget: env.QueryMemory}
-	defer t.memory.release()
+	defer t.end()
 	t.verdicts = map[uint32]error{}
 	t.resumed = netpoll.Now()
 	t.produced = env.Produced()
@@ -81,6 +84,11 @@ func (t *Task) Run(ctx context.Context, env *Env, w *Worker) (answer []byte, err
 		if err := t.reservePattern(in, len(in.extents)*patternExtentBytes); err != nil {
 			return nil, err
 		}
+		if t.readsRows(i) {
+			if err := t.narrowToCurrentRows(in); err != nil {
+				return nil, err
+			}
+		}
 		if err := in.SeekTimes(env.Engine, t.reader(0, w), t.proceed); err != nil {
 			return nil, err
 		}
@@ -93,6 +101,24 @@ func (t *Task) Run(ctx context.Context, env *Env, w *Worker) (answer []byte, err
 	}
 	return fmt.Appendf(answer, `,"limits":{"timeout_ms":%d,"memory_bytes":%d,"output_bytes":%d}}`,
 		t.Timeout.Milliseconds(), env.QueryMemory.most(), env.outputBytesMax()), nil
+}
+
+func (t *Task) end() {
+	t.memory.release()
+	for _, f := range t.atEnd {
+		f()
+	}
+}
+
+// readsRows reports whether a source is scanned for rows. A search is for messages, and a lookup scans nothing.
+func (t *Task) readsRows(source int) bool {
+	switch e := t.Evaluation.(type) {
+	case *SQLQuery:
+		return source < len(e.Select.Streams())
+	case queryEvaluation, joinEvaluation:
+		return true
+	}
+	return false
 }
 
 func (t *Task) beginAnswer() []byte { return []byte(`{"ok":true,`) }
@@ -195,6 +221,7 @@ func (t *Task) pause() {
 		t.reportAt = at + int64(queryProgressEvery)
 		t.report()
 	}
+	t.env.Tables.makeRoom(func() bool { return !t.env.QueryMemory.exceeded() })
 	t.memory.checkBudget()
 	before := t.env.Produced()
 	worked := at - max(t.resumed, t.worker.began) // a wait for the tier store begins a new turn

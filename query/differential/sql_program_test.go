@@ -14,6 +14,7 @@ import (
 	"slices"
 
 	"ayder/query"
+	"ayder/query/querytest"
 	"ayder/query/sql"
 )
 
@@ -37,9 +38,7 @@ func (d *dataset) compile(text string, params []json.RawMessage) (*program, erro
 	}
 	p.tables = p.NewTables()
 	for i, table := range p.tables {
-		for m := range messages(d.messagesOf(&p.plan.Lookups[i].Source)) {
-			table.Put(m)
-		}
+		table.Open(querytest.NewTable(nil, query.JSONFormat(), messages(d.messagesOf(&p.plan.Lookups[i].Source))), 0)
 	}
 	return p, nil
 }

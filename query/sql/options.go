@@ -76,10 +76,11 @@ func (b *binder) tableOptions(s *query.Source, options []option) {
 		"field_aliases":  func(o option) { b.jsonOption(o, &d.FieldAliases, `{"name":["old_name"]}`) },
 		"time_fields":    func(o option) { b.jsonOption(o, &d.TimeFields, `["created","updated"]`) },
 
+		"changes":          func(o option) { s.Changes = b.boolOption(o) },
 		"allowed_lateness": func(o option) { s.AllowedLatenessMs = new(b.durationMs(o.value, o.text, 0)) },
 	}))
 	b.checkKeyOptions(s, options)
-	if slices.ContainsFunc(options, func(o option) bool { return o.text != "allowed_lateness" }) {
+	if slices.ContainsFunc(options, func(o option) bool { return o.text != "allowed_lateness" && o.text != "changes" }) {
 		s.Decode = &d
 	}
 }

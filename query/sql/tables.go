@@ -126,6 +126,11 @@ func (b *binder) checkTopic(t *query.Table, isLookup bool) {
 		b.fail(t.At, "a table's allowed_lateness applies only with an upper bound on _time. "+
 			"That of a pipeline goes after its INTO topic")
 	}
+	if t.Changes && isLookup {
+		b.fail(t.At, "changes does not apply to JOIN TABLE, which finds the current row")
+	} else if t.Changes && b.inPipeline {
+		b.fail(t.At, "changes applies only to a query: a pipeline always reads the changes of a compacted topic")
+	}
 	if err := t.Check(); err != nil {
 		b.fail(t.At, "%s", strings.TrimPrefix(err.Error(), "source.decode."))
 	}
@@ -152,13 +157,17 @@ func (r bounds) end() *uint64 {
 	return new(uint64(max(r.to, r.from)))
 }
 
-type sourceRange struct{ times, offsets, partitions bounds }
+type sourceRange struct {
+	times, offsets, partitions bounds
+	keys                       []query.Value // nil: all
+}
 
 func (r sourceRange) applyTo(s *query.Source) {
 	if r.times.from > 0 && s.Start != "latest" { // after the latest message, the bound only filters
 		s.FromTsMs, s.Start = new(uint64(r.times.from)), ""
 	}
 	s.ToTsMs, s.LeastOffset = r.times.end(), uint64(r.offsets.from)
+	s.OnlyKeys = r.keys
 	if p := r.partitions; s.Pattern == "" && p.to == p.from+1 && p.from <= math.MaxUint32 {
 		s.GivenPartition = &p.from
 	}
@@ -184,8 +193,11 @@ func comparison(e *query.Expr) (column *query.Expr, op string, limit *query.Expr
 
 func (b *binder) rangeOf(table int, conditions []*query.Expr) sourceRange {
 	all := bounds{0, unbounded}
-	r := sourceRange{all, all, all}
+	r := sourceRange{times: all, offsets: all, partitions: all}
 	for _, e := range conditions {
+		if keys := wantedKeys(e, table); keys != nil && !b.inPipeline {
+			r.keys = keys
+		}
 		column, op, limit := comparison(e)
 		if column == nil {
 			continue
@@ -208,6 +220,24 @@ func (b *binder) rangeOf(table int, conditions []*query.Expr) sourceRange {
 		}
 	}
 	return r
+}
+
+// wantedKeys returns the constants of a condition such as _key = 'a' or _key IN ('a', 'b'), if an index finds them.
+func wantedKeys(e *query.Expr, table int) (keys []query.Value) {
+	column, op, limit := comparison(e)
+	wanted := []*query.Expr{limit}
+	if e.Op == "in" {
+		column, wanted = e.Args[0], e.Args[1:]
+	} else if op != "=" {
+		return nil
+	}
+	for _, key := range wanted {
+		if !isMeta(column, table, query.MetaKey) || !isConstant(key) || !query.FindsKeys(key.Value) {
+			return nil
+		}
+		keys = append(keys, key.Value)
+	}
+	return keys
 }
 
 // holds reports whether a comparison is true of v.

@@ -23,7 +23,8 @@ func interruptLookups(p *pipetest.Driver, servers []*servertest.Server, interrup
 			erase(t, s)
 		}
 		var left struct{ Rows []struct{ Replaced int } }
-		r := p.Must(200, "POST", "/broker/sql", "SELECT count(*) - count(DISTINCT _key) AS replaced FROM prices")
+		r := p.Must(200, "POST", "/broker/sql",
+			"SELECT count(*) - count(DISTINCT _key) AS replaced FROM prices WITH (changes = true)")
 		if err := r.JSON(&left); err != nil || left.Rows[0].Replaced != 0 {
 			t.Fatalf("the table was not compacted: %s", &r)
 		}
@@ -73,6 +74,7 @@ func TestAPipelineTellsOfItsTable(t *testing.T) {
 	p := &pipetest.Driver{TB: t, Do: s.do}
 	l := p.Prices()
 	s.must("POST", "/broker/topics/prices/produce?key=other", "no JSON")
+	s.must("POST", "/broker/topics/orders/produce", `{"item":"other"}`)
 	l.Order()
 	var d struct {
 		Tables []struct {
@@ -81,7 +83,7 @@ func TestAPipelineTellsOfItsTable(t *testing.T) {
 		}
 	}
 	r := s.must("GET", "/broker/pipelines/priced", "")
-	if err := r.JSON(&d); err != nil || fmt.Sprint(d.Tables) != "[{prices 8 1}]" {
+	if err := r.JSON(&d); err != nil || fmt.Sprint(d.Tables) != "[{prices 9 1}]" {
 		t.Errorf("%s, %v", &r, err)
 	}
 	if out := clitest.Must(t, s.Addr, "", "pipeline", "describe", "priced"); !strings.Contains(out, "keyless") {
@@ -108,31 +110,41 @@ func TestAPipelineTellsOfItsTable(t *testing.T) {
 }
 
 // A part of a table would give wrong rows, so the query is not just truncated.
-func TestAQueryFailsIfItsTableDoesNotFit(t *testing.T) {
+func TestATableNeedsMemoryForItsKeysAlone(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
 	s := startSingle(t, servertest.Options{Args: []string{"--memory-limit=128MiB"}})
 	s.must("POST", "/broker/topics", `{"name":"t","compact":true}`)
 	s.must("POST", "/broker/topics/in/produce", `{"k":0}`)
-	const from = ` FROM "in" i JOIN TABLE t ON t._key = i.k`
+	const lookup = `SELECT length(t.pad) AS n FROM "in" i JOIN TABLE t ON t._key = i.k`
 	var a struct {
-		Rows   []struct{ V int }
+		Rows   []struct{ N int }
 		Limits struct {
 			Bytes int `json:"memory_bytes"`
 		}
 	}
-	r := s.must("POST", "/broker/sql", "SELECT t.v"+from)
+	r := s.must("POST", "/broker/sql", lookup)
 	testkit.Must(t, r.JSON(&a))
 	pad := strings.Repeat("x", 512<<10)
 	for key := range a.Limits.Bytes/len(pad) + 1 {
-		s.must("POST", fmt.Sprint("/broker/topics/t/produce?key=", key), `{"v":7,"pad":"`+pad+`"}`)
+		s.must("POST", fmt.Sprint("/broker/topics/t/produce?key=", key), `{"pad":"`+pad+`"}`)
 	}
-	r = s.must("POST", "/broker/sql?timeout_ms=60000", "SELECT t.v"+from)
-	if err := r.JSON(&a); err != nil || fmt.Sprint(a.Rows) != "[{7}]" {
+	r = s.must("POST", "/broker/sql?timeout_ms=60000", lookup)
+	if err := r.JSON(&a); err != nil || len(a.Rows) != 1 || a.Rows[0].N != len(pad) {
 		t.Errorf("%s, %v", &r, err)
 	}
-	r = s.do("POST", "/broker/sql?timeout_ms=60000", []byte("SELECT t.pad"+from))
-	if r.Status != 400 || !strings.Contains(string(r.Body), "does not fit") {
-		t.Errorf("%.200s", &r)
+	for key := 0; key < a.Limits.Bytes/32; {
+		var lines []byte
+		for ; len(lines) < 256<<10; key++ {
+			lines = fmt.Appendf(lines, `{"key":"k%d","value":1}`+"\n", key)
+		}
+		s.must("POST", "/broker/topics/t/produce-ndjson?envelope=1&route=key", string(lines))
 	}
+	for _, statement := range []string{lookup, "SELECT count(*) FROM t"} {
+		r = s.do("POST", "/broker/sql?timeout_ms=60000", []byte(statement))
+		if r.Status != 400 || !strings.Contains(string(r.Body), "do not fit") {
+			t.Errorf("%.200s", &r)
+		}
+	}
+	s.must("POST", "/broker/sql?timeout_ms=60000", "SELECT count(*) FROM t WITH (changes = true)")
 }

@@ -141,6 +141,7 @@ var arrows = map[string][]string{
 		"internal/portablemath", "internal/zones",
 	},
 	"query/schema":         {"query", "internal/jsonscan", "internal/textfile"},
+	"query/querytest":      {"query"},
 	"query/sql":            {"query", "internal/typo"},
 	"broker/internal/cron": {"internal/units"},
 	"broker/problem":       {},
