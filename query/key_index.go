@@ -140,7 +140,8 @@ func (x *KeyIndex) spell(key []byte) []byte {
 // noteShapes takes the last spelling. A lookup that names a key's only field sees an object where that has none.
 func (x *KeyIndex) noteShapes(spelt []byte) {
 	shapes := [2]keyShape{shapeOf(spelt)}
-	if shapes[1] = shapes[0]; x.speller.dropped != nil {
+	shapes[1] = shapes[0]
+	if x.speller.dropped != nil {
 		shapes[1] = shapeOfField(x.speller.dropped)
 	}
 	for _, shape := range shapes {

@@ -38,7 +38,8 @@ func TestAKeyIndexHasTheNewestRowsInAnyOrderOfPartitions(t *testing.T) {
 					Partition: at.Partition, Offset: at.Offset, StoredMs: clock, HasKey: true, Key: []byte(key),
 					Tombstone: random.IntN(3) == 0,
 				}
-				if newest[key] = at; m.Tombstone {
+				newest[key] = at
+				if m.Tombstone {
 					delete(newest, key)
 				}
 				unread[m.Partition] = append(unread[m.Partition], m)
@@ -51,10 +52,13 @@ func TestAKeyIndexHasTheNewestRowsInAnyOrderOfPartitions(t *testing.T) {
 			floor := (clock - random.Uint64N(300)) * apart
 			index.DropBefore(1, floor)
 			index.Settle()
-			maps.DeleteFunc(newest, func(_ string, at query.Place) bool { return at.Partition == 1 && at.Offset < floor })
+			maps.DeleteFunc(newest, func(_ string, at query.Place) bool {
+				return at.Partition == 1 && at.Offset < floor
+			})
 			all, sevens := map[query.Place]bool{}, map[query.Place]bool{}
 			for key, at := range newest {
-				if all[at] = true; key == "7" || key == `{"id":7}` {
+				all[at] = true
+				if key == "7" || key == `{"id":7}` {
 					sevens[at] = true
 				}
 			}
@@ -111,7 +115,9 @@ func lookingUp(t *testing.T) (table *query.LookupTable, rows func(ids ...string)
 		var values []string
 		for _, id := range ids {
 			m := query.Message{Value: fmt.Appendf(nil, `{"id":%q}`, id)}
-			testkit.Must(t, op.Push(0, &m, func(r query.Row) { values = append(values, string(r.JSON[5:len(r.JSON)-1])) }))
+			testkit.Must(t, op.Push(0, &m, func(r query.Row) {
+				values = append(values, string(r.JSON[5:len(r.JSON)-1]))
+			}))
 		}
 		return strings.Join(values, " ")
 	}
@@ -134,7 +140,8 @@ func TestAStepGetsOneAnswerForEachKeyAndItsReplayTheSame(t *testing.T) {
 	got := rows("a", "b", "")
 	putRow(topic, "a", 3)
 	putRow(topic, "b", 4)
-	if got += " " + rows("a", "b"); got != "2 null 1 2 null" {
+	got += " " + rows("a", "b")
+	if got != "2 null 1 2 null" {
 		t.Errorf("the step has %s", got)
 	}
 	found := slices.Clone(table.Found())

@@ -69,7 +69,8 @@ func (t *LookupTable) Open(source TableSource, bytesMax int) {
 // Begin is for a step of a pipeline. It keeps earlier answers if they still hold, and have no more than bytesMax.
 func (t *LookupTable) Begin(source TableSource, bytesMax int) {
 	keys, err := source.Keys()
-	if t.source, t.err = source, err; err != nil {
+	t.source, t.err = source, err
+	if err != nil {
 		return
 	}
 	facts, former := keys.facts(), t.reader.rules.former()
@@ -143,7 +144,8 @@ func (t *LookupTable) fetch(key []byte) (row []byte, ok bool) {
 		t.stats.FirstSkipped.Note(m, err)
 		return nil, false
 	}
-	if t.matched = true; cap(row) <= arenaChunkBytes {
+	t.matched = true
+	if cap(row) <= arenaChunkBytes {
 		t.encoded = row
 	}
 	return row, true

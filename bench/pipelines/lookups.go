@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"time"
 
 	"ayder/bench/procfs"
 	"ayder/test/testkit/pipetest"
@@ -14,6 +15,7 @@ const (
 	keysInBatch    = 5000
 	keyQueries     = 2000
 	ordersToLookUp = 20_000
+	restChecks     = 4 // a second
 	sharers        = 10
 )
 
@@ -63,6 +65,11 @@ func (c *config) lookups() error {
 	orders := ordersToLookUp / c.shrink
 	return limited.withServers(1, func(s *servers) {
 		s.fillTable(keys)
+		for quiet := 0; quiet < 12*restChecks/c.shrink && s.err == nil; quiet++ { // compaction looks at it once
+			if s.cpuDuring(func() { time.Sleep(time.Second / restChecks) }) > time.Second/restChecks/50 {
+				quiet = 0
+			}
+		}
 		first := s.cpuDuring(func() { s.queryKey(0) })
 		later := s.cpuDuring(func() {
 			for range queries {

@@ -80,7 +80,8 @@ func (t *Task) openTable(topic *engine.Topic, source *query.Source) (*openTable,
 	table.reader = pausingReader{t.reader(0, t.worker), t.pause}
 	table.aim()
 	err := t.catchUp(table)
-	if table.page = (scanPage{}); err != nil {
+	table.page = (scanPage{})
+	if err != nil {
 		table.close()
 		return nil, err
 	}

@@ -27,7 +27,8 @@ func (r *Executor) keepOrDropBuffers() {
 // dropBuffers drops the pages and the tables' decoders. The operator points into the pages until it has shrunk.
 func (r *Executor) dropBuffers() {
 	for _, t := range r.tables {
-		if t.DropBuffers(); t.open != nil {
+		t.DropBuffers()
+		if t.open != nil {
 			t.open.page, t.open.message = scanPage{}, query.Message{}
 		}
 	}
@@ -41,7 +42,8 @@ func (r *Executor) bufferBytes() int64 {
 		n += r.op.BufferBytes()
 	}
 	for _, t := range r.tables {
-		if n += t.BufferBytes(); t.open != nil {
+		n += t.BufferBytes()
+		if t.open != nil {
 			n += t.open.page.memoryBytes()
 		}
 	}

@@ -348,7 +348,8 @@ func TestPipelinesShareTheKeysOfATable(t *testing.T) {
 	}
 	f.produceTo("l", 0, timed(0, 1)...)
 	for _, s := range pipelines {
-		if s.drain(); len(s.rows) != 1 || s.rows[0] != `{"id":0,"v":1}` {
+		s.drain()
+		if len(s.rows) != 1 || s.rows[0] != `{"id":0,"v":1}` {
 			t.Errorf("%q", s.rows)
 		}
 	}
@@ -396,8 +397,10 @@ func TestAReplacementKeepsTheKeysOfItsTable(t *testing.T) {
 	}
 	s := f.lookingUp(enriching)
 	s.wantLookups("1")
-	s.update(engine.PipelineUpdate{Text: []byte("{" + statement(strings.Replace(enriching, "t.v", "t.w AS v", 1)) + "}")})
-	if s.wantLookups("2"); f.read > 110 {
+	sql := strings.Replace(enriching, "t.v", "t.w AS v", 1)
+	s.update(engine.PipelineUpdate{Text: []byte("{" + statement(sql) + "}")})
+	s.wantLookups("2")
+	if f.read > 110 {
 		t.Errorf("%d messages of the table were read", f.read)
 	}
 }

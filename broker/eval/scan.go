@@ -266,7 +266,8 @@ func (p *scanPage) fill(r Reader, at *extent, most, mostBytes int, pass func() e
 		if err != nil {
 			return ReadProblem(err)
 		}
-		if err, p.failed = p.failed, nil; err != nil {
+		if err := p.failed; err != nil {
+			p.failed = nil
 			return err
 		}
 		if len(p.messages) == had && at.next < at.end {
@@ -313,8 +314,10 @@ func (p *scanPage) add(at *extent, sec *record.Section, most, mostBytes int) boo
 			at.markIn(sec, &it)
 			return false
 		}
-		if from := at.next; at.current != nil {
-			if at.skipReplaced(); at.next >= min(at.end, sec.Base+uint64(sec.Count)) {
+		if at.current != nil {
+			from := at.next
+			at.skipReplaced()
+			if at.next >= min(at.end, sec.Base+uint64(sec.Count)) {
 				break
 			}
 			it.Skip(int(at.next - from))

@@ -143,7 +143,8 @@ func (ts *TableIndexes) dropIdleUntil(fits func() bool) bool {
 		return true
 	}
 	for _, x := range ts.idle() {
-		if ts.drop(x); fits() {
+		ts.drop(x)
+		if fits() {
 			return true
 		}
 	}

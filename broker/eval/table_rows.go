@@ -45,7 +45,8 @@ func (t *Task) narrowTopic(source *query.Source, topic *engine.Topic, extents []
 		if !t.reserve(at.current.MemoryBytes()) {
 			return t.memoryRefusal(problem.BadQuery.With("the rows of %q do not fit in memory", topic.Name()))
 		}
-		if at.end = max(at.end, at.current.End()); source.ToOffset != nil { // a key may have been replaced just now
+		at.end = max(at.end, at.current.End())
+		if source.ToOffset != nil { // a key may have been replaced just now
 			at.end = max(at.first, min(at.end, *source.ToOffset))
 		}
 	}

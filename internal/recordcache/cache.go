@@ -24,6 +24,8 @@ const (
 	trialDivisor  = 8              // 1/n of a full cache is for entries on trial
 	spareSteps    = 2              // chunks that an addition may evict beyond its own size
 
+	neighbourDivisor = 16 // a full cache keeps 1/n of a large section
+
 	checkEvery = 250 * time.Millisecond // for a limit that has fallen
 	idleAfter  = 10 * time.Minute       // the memory is given back
 

@@ -86,6 +86,19 @@ func TestASectionIsReadOnceForAllItsRecords(t *testing.T) {
 	}
 }
 
+func TestAFullCacheTakesLittleOfALargeSection(t *testing.T) {
+	const perSection = 1000
+	c, l := newCache(t, 2<<20), logOf(perSection, 100)
+	for section := range uint64(40) {
+		read(t, c, l, section*perSection)
+	}
+	const wanted = 100*perSection + 500
+	read(t, c, l, wanted)
+	if !read(t, c, l, wanted) || !read(t, c, l, wanted+50) || read(t, c, l, wanted+100) || read(t, c, l, wanted-1) {
+		t.Error("it has other records than those that follow closely")
+	}
+}
+
 func TestAScanPushesOutNoPopularValue(t *testing.T) {
 	const limit, popular = 1 << 20, 500
 	c, l := newCache(t, limit), logOf(25, 100)

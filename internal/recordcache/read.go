@@ -48,15 +48,23 @@ func (r cachedReader) Read(
 	})
 }
 
-// keep adds a form of the wanted record, and of its neighbours if there is room for all of them.
+// keep adds a form of the wanted record, and of its neighbours if there is room for all of them. A cache that is full
+// takes only those that follow closely: with random reads, each would cost as much as the section, and push others out.
 func (c *Cache) keep(sec *record.Section, wanted uint64, form func(*record.Record) []byte) {
 	it, room := sec.Records(), c.trialBytes()
-	all := len(sec.Body) < room
+	first, left := wanted, 1
+	switch size := len(sec.Body); {
+	case size >= room:
+	case size <= 2*record.SmallSectionBytes || c.bytes.Load()+int64(2*size) < int64(room)*trialDivisor:
+		first, left = sec.Base, size
+	default:
+		left = max(record.SmallSectionBytes, size/neighbourDivisor)
+	}
 	var m record.Record
-	for offset := sec.Base; (all || offset <= wanted) && it.Read(&m); offset++ {
-		if all || (offset == wanted && m.Size() < room) {
-			c.put(sec.Stream, offset, form(&m), offset == wanted)
-		}
+	it.Skip(int(max(first, sec.Base) - sec.Base))
+	for offset := first; first >= sec.Base && left > 0 && it.Read(&m) && m.Size() < room; offset++ {
+		c.put(sec.Stream, offset, form(&m), offset == wanted)
+		left -= m.Size()
 	}
 }
 

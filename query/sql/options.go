@@ -80,7 +80,8 @@ func (b *binder) tableOptions(s *query.Source, options []option) {
 		"allowed_lateness": func(o option) { s.AllowedLatenessMs = new(b.durationMs(o.value, o.text, 0)) },
 	}))
 	b.checkKeyOptions(s, options)
-	if slices.ContainsFunc(options, func(o option) bool { return o.text != "allowed_lateness" && o.text != "changes" }) {
+	decodes := func(o option) bool { return o.text != "allowed_lateness" && o.text != "changes" }
+	if slices.ContainsFunc(options, decodes) {
 		s.Decode = &d
 	}
 }

@@ -43,7 +43,8 @@ func TestAQueryGivesTheCurrentRowsOfACompactedTopic(t *testing.T) {
 		for range size {
 			key := fmt.Sprint(random.IntN(500 * (1 + round%2)))
 			written++
-			if model[key] = written; random.IntN(4) == 0 {
+			model[key] = written
+			if random.IntN(4) == 0 {
 				delete(model, key)
 				fmt.Fprintf(&lines, `{"key":%q,"null":true}`+"\n", key)
 			} else {
