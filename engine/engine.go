@@ -89,6 +89,7 @@ type Engine struct {
 	conflicts   conflicts
 	holds       holds
 	pins        pins
+	rowPins     rowPins
 	gaps        gapTable
 
 	deletions atomic.Uint64 // topics deleted since the start; the shards see that they have something to give up

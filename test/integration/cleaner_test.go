@@ -292,6 +292,31 @@ func TestEraseNamesATopicThatItCouldNotCompact(t *testing.T) {
 	k.mustMatch(s)
 }
 
+func TestCompactionSparesTheRowsOfARunningQuery(t *testing.T) {
+	s, k := startKeyTable(t)
+	e := s.Broker().Engine()
+	mustLeave := func(want int) {
+		t.Helper()
+		erase(t, s)
+		if got := k.mustMatch(s)["a"]; got != want {
+			t.Fatalf("%d messages are left, want %d", got, want)
+		}
+	}
+	k.put("a", "replaced")
+	k.put("a", "current")
+	release := e.PinCurrentRows(e.Topic([]byte("table")))
+	k.put("a", "later")
+	mustLeave(2)
+	release()
+	mustLeave(1)
+
+	e.PinCurrentRows(e.Topic([]byte("table"))) // by a query that never ends
+	k.put("a", "last")
+	mustLeave(2)
+	s.Pass(2 * time.Hour)
+	mustLeave(1)
+}
+
 func TestATombstoneOutlastsItsValueByItsTime(t *testing.T) {
 	testkit.Slow(t)
 	s, k := startKeyTable(t)

@@ -145,7 +145,8 @@ func (c *cleaner) erase(e *eraser) error {
 	for _, p := range c.partitions {
 		p.due, p.force = true, true
 	}
-	before, reason := c.erased, "it has messages within its minimum lag: wait, or lower min_lag_ms"
+	before := c.erased
+	reason := "it has messages within its minimum lag, or newer than a running query: wait, or lower min_lag_ms"
 	switch err := c.cleanDue(); {
 	case errors.Is(err, aof.ErrDamaged) || aof.NoSpace(err):
 		reason = unerasedReason(err)
@@ -245,9 +246,13 @@ func (c *cleaner) followerLags() bool {
 	return len(sealed) > 0 && c.m.Cluster.Needed() < sealed[len(sealed)-1]
 }
 
-// endOfCleanable is the first offset that is younger than the minimum lag, or else the partition's end.
+// endOfCleanable is the first offset that is younger than the minimum lag or than a running query, or else the
+// partition's end.
 func (c *cleaner) endOfCleanable(p *partitionState) (end uint64, err error) {
 	end = p.next
+	if !c.m.Log.Full() { // writes may resume only after compaction
+		end = min(end, c.m.Engine.PinnedEnd(p.Stream, c.stampMs()))
+	}
 	if p.policy.MinLagMs == 0 {
 		return end, nil
 	}
