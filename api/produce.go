@@ -42,6 +42,7 @@ func produce(l *loop, x *exchange) (reply, error) {
 	}
 	x.args.setTimes(m, to)
 	m.Value, m.Null = x.body, x.args.null
+	m.Everywhere = m.Null && l.deletesEverywhere(x)
 	m.HasIdem, m.Idem = x.args.has(pIdem), x.args.idem
 	got, err := to.Append(p, m, options)
 	if err != nil {
@@ -114,6 +115,7 @@ func produceNDJSON(l *loop, x *exchange) (_ reply, err error) {
 	if c := x.compressed; c != nil && !bytes.Equal(c.defaults.Headers, m.Headers) { // see keepsTrace
 		c.drop()
 	}
+	m.Everywhere = x.args.envelope && l.deletesEverywhere(x)
 	l.offerCompressedRows(x, m)
 	size, err := l.server.storedBytes(x)
 	if err != nil {

@@ -42,6 +42,7 @@ func (r *routedLines) size() int { return r.bytes }
 
 func (r *routedLines) detach(x *exchange, _ []byte) splitBatch {
 	defaults := &record.Record{HasKey: r.defaults.HasKey, Key: x.args.key, Headers: bytes.Clone(r.defaults.Headers)}
+	defaults.Everywhere = r.defaults.Everywhere
 	return &routedLines{x: x, defaults: defaults, bytes: r.bytes}
 }
 
@@ -186,6 +187,12 @@ func (x *exchange) checkKeys(t *engine.Topic) error {
 		}
 	}
 	return nil
+}
+
+// deletesEverywhere reports whether the tombstones of a produce get record.FlagEverywhere.
+func (l *loop) deletesEverywhere(x *exchange) bool {
+	t := l.engine.Topic(x.args.topic)
+	return t != nil && t.Compacted() && !x.args.has(pPartition)
 }
 
 // keyOf is the key of the i-th message of a produce.

@@ -122,6 +122,7 @@ func (op *Op) resolve(b *Broker, r *Request, turn uint32) error {
 		n = *op.Partition
 	case op.Message.HasKey:
 		n = PartitionOfKey(op.Message.Key, t.Partitions())
+		op.Message.Everywhere = t.Compacted()
 	case op.Kind == OpProduce:
 		n = turn % t.Partitions()
 	}

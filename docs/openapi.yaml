@@ -2564,7 +2564,7 @@ paths:
                 tombstone_ms: {type: integer, format: int64, minimum: 0, default: 86400000, description: a tombstone stays readable at least this long}
                 min_lag_ms: {type: integer, format: int64, minimum: 0, default: 0, description: no younger message is removed}
                 max_lag_ms: {type: integer, format: int64, minimum: 0, default: 0, description: 'replaced messages are removed after about this long, however few they are; 0: no limit'}
-                dirty_ratio: {type: number, minimum: 0, maximum: 1, default: 0.5, description: the share of a partition that must be new before it is cleaned}
+                dirty_ratio: {type: number, minimum: 0, maximum: 1, default: 0.5, description: the share of the topic that must be new before it is cleaned}
                 retention: {type: boolean, description: 'retention applies as well. Default: whether the topic has limits of its own'}
       responses:
         '200':

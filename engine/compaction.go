@@ -32,7 +32,7 @@ type Compaction struct {
 	TombstoneMs uint64  // how long a message with a null value stays readable
 	MinLagMs    uint64  // age below which no message is removed
 	MaxLagMs    uint64  // time within which a replaced message is removed, whatever that costs; 0: no limit
-	DirtyRatio  float64 // share of a partition, from 0 to 1, that must be new before it is cleaned
+	DirtyRatio  float64 // share of the topic, from 0 to 1, that must be new before it is cleaned
 }
 
 // DefaultCompaction is on, with Kafka's defaults.

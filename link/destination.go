@@ -213,7 +213,7 @@ func producible(m *record.Record) bool {
 			return false
 		}
 	}
-	return !m.HasIdem && len(m.Idem) == 0 && !m.IsDelay && !m.Letter &&
+	return !m.HasIdem && len(m.Idem) == 0 && !m.IsDelay && !m.Letter && !m.Everywhere &&
 		(m.HasKey || len(m.Key) == 0) && len(m.Key) <= record.KeyBytesMax && (!m.Null || len(m.Value) == 0) &&
 		m.TimeMs <= math.MaxInt64 && m.DeliverAtMs <= wire.DeliverAtMsMax
 }

@@ -338,6 +338,7 @@ func (s *scan) take(part *Part, offset uint64, m *record.Record) bool {
 	m.Idem = nil
 	m.IsDelay = false
 	m.Letter = false
+	m.Everywhere = false
 	pg, at := s.page, &s.at[part.Partition]
 	if offset < at.Next {
 		if s.last = m.AppendTo(s.last[:0]); checksumOf(s.last) != at.Sum {

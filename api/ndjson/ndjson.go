@@ -121,7 +121,7 @@ func Complete(e, defaults *record.Record, nowMs uint64, stamped bool) *record.Re
 	case e.DeliverAtMs&isDelay != 0:
 		e.DeliverAtMs, e.IsDelay = nowMs+e.DeliverAtMs&^isDelay, stamped && e.TimeMs == timeUnset
 	}
-	e.Stamps = record.OwnStamps
+	e.Stamps, e.Everywhere = record.OwnStamps, defaults.Everywhere
 	if e.TimeMs == timeUnset {
 		e.TimeMs, e.Stamps = defaults.TimeMs, defaults.Stamps
 	}

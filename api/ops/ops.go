@@ -161,7 +161,7 @@ func (q *produce) read(op *broker.Op) (err error) {
 }
 
 func stamp(m *record.Record, to broker.Appender) {
-	var defaults record.Record
+	defaults := record.Record{Everywhere: m.Everywhere}
 	to.Stamp(&defaults)
 	ndjson.Complete(m, &defaults, to.NowMs(), true)
 }

@@ -121,6 +121,7 @@ func (r *Executor) addRows(s *Step) {
 		s.Rows[i] = record.Record{
 			TimeMs: row.timeMs, HasKey: row.hasKey, Null: row.tombstone, Key: arena[row.key:row.headers:row.headers],
 			Headers: arena[row.headers:row.value:row.value], Value: arena[row.value:row.end:row.end],
+			Everywhere: row.tombstone && r.needsKeys,
 		}
 	}
 	s.Size = len(arena) + len(s.Rows)*record.RecordHeaderBytes + s.BytesMax()

@@ -15,6 +15,9 @@ const (
 
 	// FlagCall says that the idempotency key is a call of a session. Releases before 0.5.0 see an ordinary key.
 	FlagCall uint8 = 1 << 6
+
+	// FlagEverywhere says that a tombstone deletes its key in all partitions, because its writer has named none.
+	FlagEverywhere uint8 = 1 << 7
 )
 
 // Record is one message. After decoding, its slices alias the frame; for encoding, they may alias anything.
@@ -27,6 +30,9 @@ type Record struct {
 	Letter  bool   // see FlagLetter
 	IsCall  bool   // see FlagCall; only with HasIdem
 	Stamps  Stamps // for its section's flags; decoding clears it
+
+	Everywhere bool // see FlagEverywhere; only with Null
+
 	Key     []byte
 	Idem    []byte
 	Headers []byte // encoded by AppendHeader
@@ -63,6 +69,9 @@ func (r *Record) appendTo(b []byte) []byte {
 	}
 	if r.Null {
 		h[4] |= FlagNull
+		if r.Everywhere {
+			h[4] |= FlagEverywhere
+		}
 	}
 	if r.Letter {
 		h[4] |= FlagLetter
@@ -163,6 +172,7 @@ func (r *Record) decode(b []byte) (size int, ok bool) {
 	r.HasIdem = b[4]&FlagIdem != 0
 	r.IsCall = b[4]&(FlagIdem|FlagCall) == FlagIdem|FlagCall
 	r.Null = b[4]&FlagNull != 0
+	r.Everywhere = b[4]&(FlagNull|FlagEverywhere) == FlagNull|FlagEverywhere
 	delayed := b[4]&FlagDelay != 0
 	r.IsDelay, r.Letter = b[4]&FlagSpan != 0, b[4]&FlagLetter != 0
 	b = b[RecordHeaderBytes:size]

@@ -249,7 +249,7 @@ func TestATombstoneThatGoesEarlyIsCaught(t *testing.T) {
 	t.Setenv("AYDER_TEST_LONG", "")
 	for test, overlay := range map[string]string{
 		"TestCompactionAgreesWithAMapOnEveryNode": proc.Plant(t,
-			"server/internal/compact/scan.go", "e.has(hidesOlder)", "false"),
+			"server/internal/compact/judge.go", "t.has(hidesOlder)", "false"),
 		"TestAKeyStaysDeletedOnAFollowerThatWasAwayPastItsTombstone": proc.Plant(t,
 			"server/internal/maintenance/tombstones.go", "c.m.Cluster == nil", "true"),
 	} {

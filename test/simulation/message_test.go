@@ -43,6 +43,7 @@ type message struct {
 	// These hold in whichever history they were set.
 	mayGoAt    time.Time // from when retention or a deletion may take it; zero: never
 	superseded bool      // compaction may remove it
+	deleted    bool      // by a tombstone, in whichever partition
 }
 
 const valueHead, labelHeader = `{"n":`, "id"

@@ -204,8 +204,35 @@ func (w *writer) compare(want, got *state) error {
 				return fmt.Errorf("%s/%d: %w", name, i, err)
 			}
 		}
+		if key := deletedKeyThatIsBack(t, got.topics[name]); name == "split" && key != "" && !w.repaired {
+			return fmt.Errorf("the key %s of %s is back: a value is there, and no later tombstone", key, name)
+		}
 	}
 	return nil
+}
+
+// deletedKeyThatIsBack looks at all partitions together, as a query does. The topic's floors must be 0.
+func deletedKeyThatIsBack(want, got *topic) string {
+	newest, newestThere := map[string]*message{}, map[string]*message{}
+	note := func(in map[string]*message, m *message) {
+		if in[m.key] == nil || in[m.key].id < m.id {
+			in[m.key] = m
+		}
+	}
+	for i, p := range want.partitions {
+		for at, m := range p.messages {
+			note(newest, m)
+			if _, there := got.partitions[i].present[at]; there {
+				note(newestThere, m)
+			}
+		}
+	}
+	for key, m := range newestThere {
+		if newest[key].null && !m.null {
+			return key
+		}
+	}
+	return ""
 }
 
 func (w *writer) comparePartition(policy policy, want, got *partition) error {
@@ -240,7 +267,7 @@ func (w *writer) compareHoles(policy policy, want, got *partition) error {
 	}
 	for key, at := range want.newest(want.floor) {
 		switch older, some := newestThere[key]; {
-		case some && older == at:
+		case some && older == at, want.messages[at].deleted:
 		case !want.messages[at].null:
 			return fmt.Errorf("offset %d is lost, the newest message of the key %s", at, key)
 		case policy == keepsTombstones:

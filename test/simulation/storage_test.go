@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"ayder/broker"
 	"ayder/client"
 )
 
@@ -92,9 +93,13 @@ func compact(w *world) {
 		w.setCompaction("graves", fmt.Sprintf(`true,"tombstone_ms":%d,"dirty_ratio":0.01`, graveMs))
 		w.create("table", 2, pick(compacted, oftenCompacted), "")
 		w.compactTable()
+		w.create("split", splitPartitions, compacted, "")
+		w.setCompaction("split", `true,"tombstone_ms":1500,"max_lag_ms":10000`)
 		w.followed = []string{"table"}
 	}, func(w *writer) {
 		switch n := rand.N(100); {
+		case n < 12:
+			w.atomic(w.changeSplitRow())
 		case n < 50:
 			w.atomic(w.changeRow(), w.changeRow())
 		case n < 75:
@@ -128,6 +133,26 @@ func (w *writer) changeRow() change {
 	key, p := w.someKey()
 	m.key, m.null = key, oneIn(3)
 	return w.append("table", p, m)
+}
+
+const splitPartitions = 3
+
+// changeSplitRow writes a key to any partition. Half of its tombstones name none, and so delete it in all.
+func (w *writer) changeSplitRow() change {
+	m := w.upTo(200)
+	m.key, _ = w.someKey()
+	if m.null = oneIn(2); !m.null || oneIn(2) {
+		return w.append("split", rand.N(splitPartitions), m)
+	}
+	home := w.append("split", int(broker.PartitionOfKey([]byte(m.key), splitPartitions)), m)
+	return change{client.ProduceOp(w.named("split"), m.forClient()), func(s *state) {
+		for _, p := range s.topics["split"].partitions {
+			if at, has := p.newest(0)[m.key]; has && !p.messages[at].null {
+				p.messages[at].superseded, p.messages[at].deleted = true, true
+			}
+		}
+		home.apply(s)
+	}}
 }
 
 // useScratchTopic creates, fills or deletes a topic whose name is never used again.

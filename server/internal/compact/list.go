@@ -28,6 +28,9 @@ func (l *List) Bytes() int { return 16*len(l.chunks) + 2*len(l.low) }
 
 // add takes offsets in ascending order. At a limit of bytes it ends the window instead.
 func (l *List) add(offset uint64, limit int) {
+	if offset < l.From {
+		return
+	}
 	if l.Bytes() >= limit {
 		l.To = min(l.To, offset)
 	}

@@ -38,6 +38,8 @@ type Range struct {
 	Stream   record.Stream
 	From, To uint64
 	Horizon  uint64 // tombstones below it have stayed long enough
+	ListFrom uint64 // an earlier scan has listed what is below it
+	UnseenMs uint64 // the messages from To on were stored then or later; None if there are none
 }
 
 // Result is what a scan has found in a range.
@@ -47,8 +49,10 @@ type Result struct {
 	End  uint64 // after the last message
 	Dead bool   // some of the messages are
 
+	EndsDeleted bool // the last message stays, although a tombstone in another partition has deleted it
+
 	Tombstone uint64 // the first that is live and not below the horizon, or None
-	// Clear is the first tombstone that hides an older message, or else End. No earlier one is needed for these files.
+	// Clear is the first tombstone that may hide a dead message, or else End.
 	Clear        uint64
 	BlockedBytes uint64 // of all those tombstones, if one of them hides something
 }
@@ -58,9 +62,17 @@ type part struct {
 	Range
 	Result
 	index          uint16 // in scanner.parts
+	topic          *topic
 	cursor         aof.Cursor
 	listed         uint64 // all that is live below it has been put in a list
 	tombstoneBytes uint64
+}
+
+// topic is what its parts have in common.
+type topic struct {
+	first, end int    // its parts in scanner.parts
+	filled     int    // how many of those have messages
+	unseenMs   uint64 // a tombstone that was stored then or later may hide a value that the scan has not read
 }
 
 type scanner struct {
@@ -70,10 +82,12 @@ type scanner struct {
 	keys      table
 	listBytes int
 	applyErr  error
+
+	values, tombstones []*entry // of the key that is judged
 }
 
-// Scan reads partitions together, because they share their files. It returns the results of the first, which with a
-// scratch file are all.
+// Scan reads partitions together, because they share their files. It must be given all of a topic, one after the other.
+// It returns the results of the first topics, which with a scratch file are all.
 //
 // Live are the newest message of each key, those without a key, and the last one, which readers need in order to reach
 // the end. A tombstone is dead once it is below the horizon and hides nothing: segments are rewritten in no order, so
@@ -99,33 +113,52 @@ func Scan(o Options, ranges []Range) (results []Result) {
 func (s *scanner) begin(ranges []Range) {
 	s.keys.empty()
 	s.parts = nil
-	for i, x := range ranges[:min(len(ranges), math.MaxUint16)] {
-		found := Result{List: &List{From: x.From, To: x.To}, End: x.From, Tombstone: None, Clear: None}
-		s.parts = append(s.parts, &part{Range: x, Result: found, index: uint16(i)})
+	for rest := ranges; len(rest) > 0; rest = ranges[len(s.parts):] {
+		n := 1
+		for n < len(rest) && rest[n].Stream.Topic == rest[0].Stream.Topic {
+			n++
+		}
+		if len(s.parts)+n > math.MaxUint16 {
+			return
+		}
+		s.addTopic(rest[:n])
 	}
 }
+
+func (s *scanner) addTopic(ranges []Range) {
+	t := &topic{first: len(s.parts), end: len(s.parts) + len(ranges), unseenMs: None}
+	for _, x := range ranges {
+		list := &List{From: max(x.From, x.ListFrom), To: x.To}
+		found := Result{List: list, End: x.From, Tombstone: None, Clear: None}
+		s.parts = append(s.parts, &part{Range: x, Result: found, index: uint16(len(s.parts)), topic: t})
+		if x.From < x.To {
+			t.filled++
+		}
+	}
+}
+
+// isSplit reports whether a key can be in several partitions.
+func (t *topic) isSplit() bool { return t.end-t.first > 1 }
 
 // scanOnce reads each message once, and spills the table whenever it is full. Its errors are the scratch file's.
 func (s *scanner) scanOnce() (err error) {
 	defer s.Scratch.Remove()
 	file := spill{file: s.Scratch}
-	s.sweep(func(p *part, offset uint64, m *record.Record) {
+	s.sweep(func(p *part, e entry, _ bool) {
 		if len(s.keys.entries) == s.KeysMax {
 			if err = file.add(s.keys.entries); err != nil {
 				s.endSweep()
 			}
 			s.keys.empty()
 		}
-		p.Dead = s.keys.put(s.entryOf(p, offset, m)) || p.Dead
+		p.Dead = s.keys.put(e) || p.Dead
 	})
 	switch {
 	case err != nil:
 	case file.runs != nil:
 		err = s.listSpilled(&file)
 	default:
-		for i := range s.keys.entries {
-			s.judge(&s.keys.entries[i])
-		}
+		s.judgeTable()
 		s.list(s.keys.entries)
 	}
 	s.endLists()
@@ -151,7 +184,7 @@ func (s *scanner) listSpilled(file *spill) error {
 }
 
 // sweep calls note for each message, in ascending order within a partition.
-func (s *scanner) sweep(note func(p *part, offset uint64, m *record.Record)) {
+func (s *scanner) sweep(note func(p *part, e entry, hasKey bool)) {
 	cursors, m := map[record.Stream]*aof.Cursor{}, new(record.Record)
 	for _, p := range s.parts {
 		next := p.From
@@ -161,7 +194,7 @@ func (s *scanner) sweep(note func(p *part, offset uint64, m *record.Record)) {
 			for offset := sec.Base; offset < p.cursor.End && it.Read(m); offset++ {
 				if offset >= next {
 					next, p.End = offset+1, max(p.End, offset+1)
-					note(p, offset, m)
+					note(p, s.entryOf(p, offset, sec.FrameMs, m), m.HasKey)
 				}
 			}
 			p.Err = cmp.Or(p.Err, it.Err())
@@ -172,6 +205,12 @@ func (s *scanner) sweep(note func(p *part, offset uint64, m *record.Record)) {
 	for _, p := range s.parts {
 		p.Err = cmp.Or(p.cursor.Err, p.Err)
 		p.To, p.List.To = p.End, min(p.List.To, p.End) // what the first pass has not seen is never judged
+		if p.Err != nil {
+			p.UnseenMs = 0
+		}
+		if p.topic.isSplit() {
+			p.topic.unseenMs = min(p.topic.unseenMs, p.UnseenMs)
+		}
 	}
 }
 
@@ -182,40 +221,22 @@ func (s *scanner) endSweep() {
 }
 
 // entryOf gives a message without a key one of its own.
-func (s *scanner) entryOf(p *part, offset uint64, m *record.Record) entry {
-	e := entry{offset: offset, size: uint32(m.Size()), part: p.index}
+func (s *scanner) entryOf(p *part, offset, storedMs uint64, m *record.Record) entry {
+	e := entry{offset: offset, storedMs: storedMs, size: uint32(m.Size()), part: p.index}
 	if !m.HasKey {
 		e.hash = keyHash{offset, maphash.Comparable(s.seeds[0], [2]uint64{offset, uint64(p.index)})}
 		return e
 	}
-	// In another partition, it is another key.
-	e.hash = keyHash{maphash.Bytes(s.seeds[0], m.Key), maphash.Bytes(s.seeds[1], m.Key) + uint64(p.index)*spread}
+	// In another topic, it is another key.
+	inTopic := maphash.Comparable(s.seeds[1], p.Stream.Topic)
+	e.hash = keyHash{maphash.Bytes(s.seeds[0], m.Key), maphash.Bytes(s.seeds[1], m.Key) + inTopic}
 	if m.Null {
 		e.flags = isTombstone
 	}
+	if m.Null && m.Everywhere && p.topic.isSplit() {
+		e.flags |= deletesEverywhere
+	}
 	return e
-}
-
-// spread is 2⁶⁴ ÷ the golden ratio. It keeps the slots of a key that many partitions have apart.
-const spread = 0x9e3779b97f4a7c15
-
-// judge decides whether the last message of a key stays.
-func (s *scanner) judge(e *entry) {
-	if int(e.part) >= len(s.parts) { // The scratch file is wrong, as its checksum is about to show.
-		return
-	}
-	p, hides := s.parts[e.part], e.has(hidesOlder)
-	if e.has(isTombstone) && hides {
-		p.Clear = min(p.Clear, e.offset)
-	}
-	switch {
-	case !e.has(isTombstone):
-	case e.offset >= p.Horizon:
-		p.Tombstone, p.tombstoneBytes = min(p.Tombstone, e.offset), p.tombstoneBytes+uint64(e.size)
-	case !hides && e.offset+1 < p.End:
-		e.flags |= isDead
-	}
-	p.Dead = p.Dead || hides || e.has(isDead)
 }
 
 // list adds a table of judged entries to the lists. Tables come in the order of the log, so lists that fill their

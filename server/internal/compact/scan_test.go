@@ -1,7 +1,9 @@
 package compact
 
 import (
+	"cmp"
 	"hash/maphash"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -15,15 +17,16 @@ import (
 )
 
 type message struct {
-	offset uint64
-	key    string // empty: it has none
-	null   bool
+	offset, storedMs uint64
+	key              string // empty: it has none
+	null, everywhere bool
 }
 
 // partition has holes, some of them wider than a chunk.
 func partition(r *rand.Rand, messages, keys int) (all []message) {
 	for offset := uint64(3); len(all) < messages; offset += 1 + []uint64{0, 0, 0, 5, 70_000}[r.IntN(5)] {
-		m := message{offset: offset, null: r.IntN(3) == 0}
+		m := message{offset: offset, storedMs: uint64(len(all) * 20 / messages), null: r.IntN(3) == 0}
+		m.everywhere = m.null && r.IntN(3) == 0
 		if r.IntN(20) > 0 {
 			m.key = strconv.Itoa(r.IntN(keys))
 		}
@@ -33,8 +36,10 @@ func partition(r *rand.Rand, messages, keys int) (all []message) {
 }
 
 func (m message) section() record.Section {
-	r := record.Record{HasKey: m.key != "", Key: []byte(m.key), Null: m.null}
-	return record.Section{Type: record.SectionRecords, Base: m.offset, Count: 1, Body: r.AppendTo(nil)}
+	r := record.Record{HasKey: m.key != "", Key: []byte(m.key), Null: m.null, Everywhere: m.everywhere}
+	return record.Section{
+		Type: record.SectionRecords, Base: m.offset, Count: 1, FrameMs: m.storedMs, Body: r.AppendTo(nil),
+	}
 }
 
 const messagesMax = 400
@@ -43,34 +48,75 @@ const messagesMax = 400
 func reading(topic [][]message, passes *int) func(map[record.Stream]*aof.Cursor) {
 	return func(cursors map[record.Stream]*aof.Cursor) {
 		*passes++
+		streams := slices.SortedFunc(maps.Keys(cursors), func(a, b record.Stream) int {
+			return cmp.Compare(a.Partition, b.Partition)
+		})
 		for i := range messagesMax {
-			for n, all := range topic {
-				if c := cursors[record.Stream{Partition: uint32(n)}]; c != nil && i < len(all) {
-					c.Visit(all[i].section())
+			for _, s := range streams {
+				if all := topic[s.Partition]; i < len(all) {
+					cursors[s].Visit(all[i].section())
 				}
 			}
 		}
 	}
 }
 
-// model is Scan without limits.
-func model(all []message, horizon uint64) (live []uint64, clear uint64) {
-	count, newest := map[string]int{}, map[string]uint64{}
-	for _, m := range all {
-		count[m.key], newest[m.key] = count[m.key]+1, m.offset
+// model is Scan without limits, for the partition of one range.
+func model(partitions [][]message, ranges []Range, x Range) (live []uint64, clear uint64) {
+	all, unseenMs := partitions[x.Stream.Partition], uint64(None)
+	var others []map[string][]message
+	for _, other := range ranges {
+		if other.Stream.Topic == x.Stream.Topic && other.Stream != x.Stream {
+			others = append(others, ofEachKey(partitions[other.Stream.Partition]))
+			unseenMs = min(unseenMs, other.UnseenMs, x.UnseenMs)
+		}
 	}
-	last := all[len(all)-1].offset
+	own, last := ofEachKey(all), all[len(all)-1].offset
 	clear = last + 1
 	for _, m := range all {
-		final := m.key != "" && newest[m.key] == m.offset
-		if final && m.null && count[m.key] > 1 {
-			clear = min(clear, m.offset)
+		same := own[m.key]
+		later := same[slices.Index(same, m)+1:]
+		everywhere := m.everywhere && len(others) > 0
+		switch {
+		case m.key == "":
+		case len(later) > 0 && (!everywhere || slices.ContainsFunc(later, func(l message) bool { return l.everywhere })):
+			continue
+		case !m.null && m.offset != last && deletedIn(others, m):
+			continue
+		case m.null:
+			waits, hidesLive := (len(later) == 0 && len(same) > 1) || m.storedMs >= unseenMs, false
+			for i, other := range others {
+				if n := len(other[m.key]); n > 0 && !other[m.key][n-1].null {
+					v, rest := other[m.key][n-1], append(slices.Delete(slices.Clone(others), i, i+1), own)
+					waits = waits || (everywhere && v.storedMs < m.storedMs)
+					hidesLive = hidesLive || (v.storedMs <= m.storedMs && (v == other[""][0] || !deletedIn(rest, v)))
+				}
+			}
+			if waits {
+				clear = min(clear, m.offset)
+			}
+			if !waits && !hidesLive && m.offset < x.Horizon && m.offset != last {
+				continue
+			}
 		}
-		if m.key == "" || (final && (!m.null || m.offset >= horizon || count[m.key] > 1 || m.offset == last)) {
-			live = append(live, m.offset)
-		}
+		live = append(live, m.offset)
 	}
 	return live, clear
+}
+
+// ofEachKey has the partition's last message as the first without a key.
+func ofEachKey(all []message) map[string][]message {
+	of := map[string][]message{"": {all[len(all)-1]}}
+	for _, m := range all {
+		of[m.key] = append(of[m.key], m)
+	}
+	return of
+}
+
+func deletedIn(partitions []map[string][]message, v message) bool {
+	return slices.ContainsFunc(partitions, func(of map[string][]message) bool {
+		return slices.ContainsFunc(of[v.key], func(m message) bool { return m.everywhere && m.storedMs > v.storedMs })
+	})
 }
 
 // memScratch fails, or returns a wrong bit, at one of its calls.
@@ -102,12 +148,18 @@ func (m *memScratch) ReadAt(p []byte, off int64) (int, error) {
 
 func (m *memScratch) Remove() { m.closed = true }
 
-func randomTopic(r *rand.Rand) (topic [][]message, ranges []Range, messages int) {
+// randomTopics numbers the partitions of all topics together.
+func randomTopics(r *rand.Rand) (topic [][]message, ranges []Range, messages int) {
+	id := uint32(0)
 	for n := range 1 + r.Uint32N(5) {
+		id += r.Uint32N(3) / 2
 		all := partition(r, 1+r.IntN(messagesMax), 1+r.IntN(messagesMax))
 		end := all[len(all)-1].offset + 1
 		topic, messages = append(topic, all), messages+len(all)
-		ranges = append(ranges, Range{Stream: record.Stream{Partition: n}, To: end + 10, Horizon: r.Uint64N(2 * end)})
+		ranges = append(ranges, Range{
+			Stream: record.Stream{Topic: id, Partition: n}, To: end + 10, Horizon: r.Uint64N(2 * end),
+			UnseenMs: r.Uint64N(200),
+		})
 	}
 	return topic, ranges, messages
 }
@@ -115,8 +167,8 @@ func randomTopic(r *rand.Rand) (topic [][]message, ranges []Range, messages int)
 func TestAScanWithoutAFileAgreesWithAMapWithinAnyLimits(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		topic, rest, messages := randomTopic(r)
-		passes := 0
+		topic, ranges, messages := randomTopics(r)
+		passes, rest := 0, ranges
 		o := Options{
 			Read: reading(topic, &passes), Bytes: new(atomic.Uint64),
 			KeysMax: 20 + r.IntN(300*len(topic)), ListBytesMax: 100 + r.IntN(3000),
@@ -124,7 +176,7 @@ func TestAScanWithoutAFileAgreesWithAMapWithinAnyLimits(t *testing.T) {
 		t.Run(strconv.Itoa(int(seed)), func(t *testing.T) {
 			for len(rest) > 0 {
 				for _, found := range Scan(o, rest) {
-					mustAgree(t, r, found, topic[rest[0].Stream.Partition], rest[0].Horizon, o.ListBytesMax)
+					mustAgree(t, r, found, topic, ranges, rest[0], o.ListBytesMax)
 					rest = rest[1:]
 				}
 			}
@@ -150,7 +202,7 @@ func offsetsOf(all []message) (offsets []uint64) {
 func TestAScanReadsOnceWithinAnyLimits(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 1))
-		topic, ranges, messages := randomTopic(r)
+		topic, ranges, messages := randomTopics(r)
 		left, file := slices.Clone(topic), new(memScratch)
 		passes := 0
 		o := Options{
@@ -173,7 +225,7 @@ func TestAScanReadsOnceWithinAnyLimits(t *testing.T) {
 			t.Fatalf("seed %d: %d passes and %d bytes of the file for %d messages", seed, passes, file.moved, messages)
 		}
 		for n, found := range results {
-			live, clear := model(topic[n], ranges[n].Horizon)
+			live, clear := model(topic, ranges, ranges[n])
 			got := offsetsOf(without(left[n], found.List))
 			if found.Err != nil || found.Clear != clear || found.Dead != (len(live) < len(topic[n])) ||
 				!slices.Equal(got, live) {
@@ -185,7 +237,7 @@ func TestAScanReadsOnceWithinAnyLimits(t *testing.T) {
 
 func TestAScratchFileThatFailsOrLiesCostsNoMessage(t *testing.T) {
 	all := partition(rand.New(rand.NewPCG(1, 2)), 100, 60)
-	live, _ := model(all, None)
+	live, _ := model([][]message{all}, nil, Range{Horizon: None})
 	for _, silent := range []bool{false, true} {
 		for call, reached := 1, true; reached; call++ {
 			file := &memScratch{failAt: call, silent: silent}
@@ -238,8 +290,10 @@ func TestFullListsGoThroughTheLogInOrder(t *testing.T) {
 	}
 }
 
-func mustAgree(t *testing.T, r *rand.Rand, found Result, all []message, horizon uint64, listBytes int) {
-	live, clear := model(all, horizon)
+func mustAgree(t *testing.T, r *rand.Rand, found Result, topic [][]message, ranges []Range, x Range, listBytes int) {
+	all := topic[x.Stream.Partition]
+	live, clear := model(topic, ranges, x)
+	listBytes /= len(slices.DeleteFunc(slices.Clone(ranges), func(o Range) bool { return o.Stream.Topic != x.Stream.Topic }))
 	l, end := found.List, all[len(all)-1].offset+1
 	if found.Err != nil || found.End != end || found.Clear != clear || found.Dead != (len(live) < len(all)) {
 		t.Fatalf("%+v; want the end %d, clear at %d", found, end, clear)

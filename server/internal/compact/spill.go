@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	entryBytes      = 32
+	entryBytes      = 40
 	transferEntries = 2048 // are read or written at once
 )
 
@@ -63,44 +63,36 @@ func (s *spill) load(r run, memory []entry) ([]entry, error) {
 	return entries, err
 }
 
-// merge marks the dead entries in the file: those that a later run replaces, and those that judge marks among the
-// others. The runs share the memory of a table.
-func (s *spill) merge(memory []entry, judge func(*entry)) error {
+// merge has judge mark the dead entries in the file, key by key. The runs share the memory of a table.
+func (s *spill) merge(memory []entry, judge func(key []*entry)) error {
 	share := max(cap(memory)/len(s.runs), 1)
 	memory = slices.Grow(memory[:0], share*len(s.runs))
-	var heads mergeHeap
+	var taken []*runCursor // their keys are judged
 	for i := range s.runs {
-		c := &runCursor{run: &s.runs[i], at: s.runs[i].start, held: memory[i*share : i*share : (i+1)*share]}
-		if err := s.advance(c); err != nil {
-			return err
-		}
-		heads = append(heads, c)
+		held := memory[i*share : i*share : (i+1)*share]
+		taken = append(taken, &runCursor{run: &s.runs[i], at: s.runs[i].start, held: held})
 	}
-	heap.Init(&heads)
-	for hides := false; len(heads) > 0; {
-		c := heads[0]
-		e := c.head()
-		if hides {
-			e.flags |= hidesOlder
-		}
-		if hides = heads.hasAnother(e.hash); hides {
-			e.flags |= isDead
-		} else {
-			judge(e)
-		}
-		c.next++
-		if c.next == len(c.held) {
-			if err := s.advance(c); err != nil {
+	var heads mergeHeap
+	var key []*entry
+	for {
+		for _, c := range taken {
+			if err := s.nextKey(c); err != nil {
 				return err
+			} else if len(c.key) > 0 {
+				heap.Push(&heads, c)
 			}
 		}
-		if len(c.held) == 0 {
-			heap.Pop(&heads)
-		} else {
-			heap.Fix(&heads, 0)
+		if len(heads) == 0 {
+			return nil
 		}
+		taken, key = taken[:0], key[:0]
+		for hash := heads[0].hash(); len(heads) > 0 && heads[0].hash() == hash; {
+			c := heap.Pop(&heads).(*runCursor)
+			taken, key = append(taken, c), appendPointers(key, c.key)
+		}
+		slices.SortFunc(key, func(a, b *entry) int { return byPosition(*a, *b) })
+		judge(key)
 	}
-	return nil
 }
 
 // runCursor is the part of a run that a merge has in memory.
@@ -108,21 +100,39 @@ type runCursor struct {
 	*run
 	at                  int // of held, in the file
 	held                []entry
-	next                int // in held
+	key                 []entry // in held: all that the run has of its next key
+	done                int     // entries of held before those
 	sumRead, sumWritten uint32
 }
 
-func (c *runCursor) head() *entry { return &c.held[c.next] }
+func (c *runCursor) hash() keyHash { return c.key[0].hash }
 
-// advance writes back what c holds, and reads what follows. At the end of its run, c holds nothing.
+// nextKey moves on by one key. At the end of its run, c has none.
+func (s *spill) nextKey(c *runCursor) error {
+	c.done += len(c.key)
+	for {
+		rest := c.held[c.done:]
+		c.key = firstKey(rest)
+		if len(c.key) < len(rest) || (len(rest) > 0 && c.at+len(c.held) == c.end) {
+			return nil
+		}
+		if err := s.advance(c); err != nil || len(c.held) == 0 {
+			return err
+		}
+	}
+}
+
+// advance writes back what c is done with, and reads on. It takes more memory if one key fills its share.
 func (s *spill) advance(c *runCursor) error {
-	if err := s.write(c.held, c.at, &c.sumWritten); err != nil {
+	if err := s.write(c.held[:c.done], c.at, &c.sumWritten); err != nil {
 		return err
 	}
-	c.at += len(c.held)
-	c.held, c.next = c.held[:min(cap(c.held), c.end-c.at)], 0
-	if len(c.held) > 0 {
-		return s.read(c.held, c.at, &c.sumRead)
+	c.at, c.held, c.done = c.at+c.done, slices.Delete(c.held, 0, c.done), 0
+	if c.at < c.end {
+		kept := len(c.held)
+		c.held = slices.Grow(c.held, 1)
+		c.held = c.held[:min(cap(c.held), c.end-c.at)]
+		return s.read(c.held[kept:], c.at+kept, &c.sumRead)
 	}
 	if c.sumRead != c.sum {
 		return errScratchWrong
@@ -135,7 +145,7 @@ func (s *spill) advance(c *runCursor) error {
 type mergeHeap []*runCursor
 
 func (h mergeHeap) Len() int           { return len(h) }
-func (h mergeHeap) Less(i, j int) bool { return byKey(*h[i].head(), *h[j].head()) < 0 }
+func (h mergeHeap) Less(i, j int) bool { return h[i].hash().compare(h[j].hash()) < 0 }
 func (h mergeHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
 func (h *mergeHeap) Push(c any)        { *h = append(*h, c.(*runCursor)) }
 
@@ -145,17 +155,13 @@ func (h *mergeHeap) Pop() any {
 	return last
 }
 
-// hasAnother reports whether the second least entry, which is a child of the least, has a hash.
-func (h mergeHeap) hasAnother(hash keyHash) bool {
-	return (len(h) > 1 && h[1].head().hash == hash) || (len(h) > 2 && h[2].head().hash == hash)
-}
-
 func (s *spill) write(entries []entry, at int, sum *uint32) error {
 	le := binary.LittleEndian
 	for some := range slices.Chunk(entries, transferEntries) {
 		b := s.buffer[:0]
 		for _, e := range some {
 			b = le.AppendUint64(le.AppendUint64(le.AppendUint64(b, e.hash[0]), e.hash[1]), e.offset)
+			b = le.AppendUint64(b, e.storedMs)
 			b = le.AppendUint16(le.AppendUint16(le.AppendUint32(b, e.size), e.part), e.flags)
 		}
 		if _, err := s.file.WriteAt(b, int64(at)*entryBytes); err != nil {
@@ -178,7 +184,9 @@ func (s *spill) read(entries []entry, at int, sum *uint32) error {
 		at, *sum = at+len(some), crc32.Update(*sum, castagnoli, b)
 		for i := range some {
 			hash := keyHash{le.Uint64(b), le.Uint64(b[8:])}
-			some[i] = entry{hash, le.Uint64(b[16:]), le.Uint32(b[24:]), le.Uint16(b[28:]), le.Uint16(b[30:])}
+			some[i] = entry{
+				hash, le.Uint64(b[16:]), le.Uint64(b[24:]), le.Uint32(b[32:]), le.Uint16(b[36:]), le.Uint16(b[38:]),
+			}
 			b = b[entryBytes:]
 		}
 	}

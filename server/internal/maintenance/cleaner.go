@@ -17,14 +17,14 @@ import (
 	"ayder/server/internal/compact"
 )
 
-// The cleaner compacts topics by key (docs/decisions/0024-compaction.md). It scans a partition once enough of it is
-// new, and gives the reclaimer a list of its live offsets. The reclaimer rewrites a segment when that pays. Where that
-// is not soon enough, the cleaner has it done as erasing does. When tombstones may go is in tombstones.go.
+// The cleaner compacts topics by key (docs/decisions/0024-compaction.md). It scans a topic once enough of it is new,
+// and gives the reclaimer a list of each partition's live offsets. The reclaimer rewrites a segment when that pays.
+// Where that is not soon enough, the cleaner has it done as erasing does. When tombstones may go is in tombstones.go.
 
 const (
 	cleanPollInterval = time.Second
 	cleanBackoff      = 15 * time.Second // between rounds while nothing is written, and between forced rewrites
-	quietAfter        = 10 * time.Second // without a message, after which a partition is cleaned sooner:
+	quietAfter        = 10 * time.Second // without a message, after which a topic is cleaned sooner:
 	quietRatioDivisor = 8                // at the dirty ratio ÷ this
 	cleanRetryDelay   = time.Minute      // after a failure, and between scans for the sake of a full disk
 	checksPerMinLag   = 8
@@ -44,6 +44,7 @@ type cleaner struct {
 
 	mu         sync.Mutex // held for a round; guards the rest
 	partitions map[record.Stream]*partitionState
+	topics     []*topicState // of this round, by id
 	listBytes  int
 	erased     int    // segments that forced rewrites have removed or rewritten
 	changed    bool   // a list, since they were published
@@ -87,7 +88,26 @@ type partitionState struct {
 	seen         uint64    // the partition's end at the last scan of this process
 	notBefore    time.Time // for the next round
 	blockedBytes uint64    // see compact.Result
-	due, force   bool      // in this round
+	endsDeleted  bool      // likewise
+	force        bool      // in this round
+}
+
+// topicState has all partitions of a topic. They are scanned together, because a key may be in several.
+type topicState struct {
+	partitions []*partitionState
+	due        bool
+}
+
+func (t *topicState) some(is func(*partitionState) bool) bool {
+	return slices.ContainsFunc(t.partitions, is)
+}
+
+// schedule sets whether the topic is scanned in this round, and whether its dead messages must go at once.
+func (t *topicState) schedule(due, force bool) {
+	t.due = due
+	for _, p := range t.partitions {
+		p.force = force
+	}
 }
 
 func newCleaner(m *Maintainer) *cleaner {
@@ -142,8 +162,8 @@ func (c *cleaner) erase(e *eraser) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.refreshPartitions()
-	for _, p := range c.partitions {
-		p.due, p.force = true, true
+	for _, t := range c.topics {
+		t.schedule(true, true)
 	}
 	before := c.erased
 	reason := "it has messages within its minimum lag, or newer than a running query: wait, or lower min_lag_ms"
@@ -154,14 +174,18 @@ func (c *cleaner) erase(e *eraser) error {
 		return err
 	}
 	e.Segments += c.erased - before
-	names := map[string]bool{}
+	reasons := map[string]string{}
 	for s, p := range c.partitions {
-		if t := c.m.Engine.TopicByID(s.Topic); t != nil && p.Forced < p.next {
-			names[t.Name()] = true
+		switch t := c.m.Engine.TopicByID(s.Topic); {
+		case t == nil:
+		case p.Forced < p.next:
+			reasons[t.Name()] = reason
+		case p.endsDeleted && reasons[t.Name()] == "":
+			reasons[t.Name()] = "the last message of a partition stays although its key is deleted: write another there"
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(names)) {
-		e.reportKept("topic", name, reason)
+	for _, name := range slices.Sorted(maps.Keys(reasons)) {
+		e.reportKept("topic", name, reasons[name])
 	}
 	return nil
 }
@@ -176,65 +200,102 @@ func (c *cleaner) refreshPartitions() {
 			c.clear.forget(s)
 		}
 	}
+	c.topics = nil
 	for t := range e.AllTopics() {
-		for i := uint32(0); t.Compacted() && i < t.Partitions(); i++ {
-			s, next := t.Partition(i).Stream(), t.Partition(i).Next()
-			p := c.partitions[s]
-			if p == nil {
-				p = new(partitionState)
-				p.savedProgress = savedProgress{Stream: s, Tombstone: compact.None, ForcedMs: c.stampMs()}
-				c.partitions[s] = p
-			}
-			if p.policy != t.Compaction() {
-				p.policy, p.notBefore = t.Compaction(), time.Time{}
-			}
-			if p.next != next {
-				p.next, p.written = next, c.now
-			}
+		if !t.Compacted() {
+			continue
 		}
+		topic := new(topicState)
+		for i := range t.Partitions() {
+			topic.partitions = append(topic.partitions, c.refresh(t.Partition(i), t.Compaction()))
+		}
+		c.topics = append(c.topics, topic)
 	}
 }
 
-// plan decides which partitions are scanned, and whose dead messages must go at once.
+func (c *cleaner) refresh(of *engine.Partition, policy engine.Compaction) *partitionState {
+	s, next := of.Stream(), of.Next()
+	p := c.partitions[s]
+	if p == nil {
+		p = new(partitionState)
+		p.savedProgress = savedProgress{Stream: s, Tombstone: compact.None, ForcedMs: c.stampMs()}
+		c.partitions[s] = p
+	}
+	if p.policy != policy {
+		p.policy, p.notBefore = policy, time.Time{}
+	}
+	if p.next != next {
+		p.next, p.written = next, c.now
+	}
+	return p
+}
+
+// round is what holds for all topics while they are planned.
+type round struct {
+	thorough, full    bool
+	mayForce, unblock bool
+}
+
+// plan decides which topics are scanned, and whose dead messages must go at once.
 func (c *cleaner) plan(thorough bool) {
-	log, dirtyBytes := c.m.Log, uint64(0)
-	mayForce := c.now.Sub(c.lastForced) >= cleanBackoff && !c.followerLags()
-	unblock, full := c.worthUnblocking(), log.Full()
-	for s, p := range c.partitions {
-		u, _ := log.Stream(s)
-		dirty := log.BytesFrom(s, p.Scanned)
+	r := round{
+		thorough: thorough, full: c.m.Log.Full(), unblock: c.worthUnblocking(),
+		mayForce: c.now.Sub(c.lastForced) >= cleanBackoff && !c.followerLags(),
+	}
+	dirtyBytes := uint64(0)
+	for _, t := range c.topics {
+		var size, dirty uint64
+		for _, p := range t.partitions {
+			u, _ := c.m.Log.Stream(p.Stream)
+			size, dirty = size+u.Bytes, dirty+c.m.Log.BytesFrom(p.Stream, p.Scanned)
+		}
 		dirtyBytes += dirty
-		p.due = false
-		p.force = false
-		if c.now.Before(p.notBefore) {
-			continue
-		}
-		p.due = c.tombstonesWantScan(p, u)
-		if p.due {
-			p.Forced = min(p.Forced, p.Tombstone)
-		}
-		// On a full disk, no write comes that would reach the dirty ratio, and a restart has forgotten what is dead.
-		p.due = p.due || (full && p.seen != p.next && c.since(&p.ScannedMs) >= uint64(cleanRetryDelay.Milliseconds()))
-		period := p.policy.MaxLagMs
-		if period == 0 && unblock && p.blockedBytes > 0 {
-			period = max(p.policy.TombstoneMs, 1)
-		}
-		// The periods are the same for all partitions, so that a segment is copied once for all of them.
-		overdue := period > 0 && mayForce && p.Forced < p.next && c.stampMs()/period != p.ForcedMs/period
-		ratio := p.policy.DirtyRatio
-		if thorough || c.now.Sub(p.written) >= quietAfter {
-			ratio /= quietRatioDivisor
-		}
-		enough := func(dirty uint64) bool { return dirty > 0 && float64(dirty) >= ratio*float64(u.Bytes) }
-		if !overdue && ((p.list != nil && !p.list.used.Load()) || !enough(dirty)) {
-			continue
-		}
-		end, err := c.endOfCleanable(p)
-		p.notBefore = c.now.Add(time.Duration(min(p.policy.MinLagMs/checksPerMinLag, 1<<32)) * time.Millisecond)
-		p.force = overdue && end > p.Forced
-		p.due = p.due || p.force || err != nil || enough(dirty-min(dirty, log.BytesFrom(s, end)))
+		t.schedule(c.planTopic(t, r, size, dirty))
 	}
 	c.stats.dirtyBytes.Store(dirtyBytes)
+}
+
+// planTopic is given the topic's bytes, and how many of them no scan has read.
+func (c *cleaner) planTopic(t *topicState, r round, size, dirty uint64) (due, force bool) {
+	if t.some(func(p *partitionState) bool { return c.now.Before(p.notBefore) }) {
+		return false, false
+	}
+	shrunk := t.some(func(p *partitionState) bool {
+		u, _ := c.m.Log.Stream(p.Stream)
+		return p.Missing != u.Next-u.Messages
+	})
+	for _, p := range t.partitions {
+		if c.tombstonesWantScan(p, shrunk) {
+			due, p.Forced = true, min(p.Forced, p.Tombstone)
+		}
+		// On a full disk, no write comes that would reach the dirty ratio, and a restart has forgotten what is dead.
+		due = due || (r.full && p.seen != p.next && c.since(&p.ScannedMs) >= uint64(cleanRetryDelay.Milliseconds()))
+	}
+	policy := t.partitions[0].policy
+	period := policy.MaxLagMs
+	if period == 0 && r.unblock && t.some(func(p *partitionState) bool { return p.blockedBytes > 0 }) {
+		period = max(policy.TombstoneMs, 1)
+	}
+	// The periods are the same for all topics, so that a segment is copied once for all of them.
+	overdue := func(p *partitionState) bool {
+		return period > 0 && r.mayForce && p.Forced < p.next && c.stampMs()/period != p.ForcedMs/period
+	}
+	ratio := policy.DirtyRatio
+	if r.thorough || !t.some(func(p *partitionState) bool { return c.now.Sub(p.written) < quietAfter }) {
+		ratio /= quietRatioDivisor
+	}
+	enough := func() bool { return dirty > 0 && float64(dirty) >= ratio*float64(size) }
+	unused := t.some(func(p *partitionState) bool { return p.list != nil && !p.list.used.Load() })
+	if !t.some(overdue) && (unused || !enough()) {
+		return due, false
+	}
+	for _, p := range t.partitions {
+		end, err := c.endOfCleanable(p)
+		p.notBefore = c.now.Add(time.Duration(min(policy.MinLagMs/checksPerMinLag, 1<<32)) * time.Millisecond)
+		force, due = force || (overdue(p) && end > p.Forced), due || err != nil
+		dirty -= min(dirty, c.m.Log.BytesFrom(p.Stream, end))
+	}
+	return due || force || enough(), force
 }
 
 // followerLags reports whether a follower is catching up on sealed segments, which a forced rewrite would take from it.
@@ -273,23 +334,17 @@ func (c *cleaner) endOfCleanable(p *partitionState) (end uint64, err error) {
 // cleanDue carries out the plan.
 func (c *cleaner) cleanDue() (err error) {
 	m, published := c.m, time.Now()
-	due := slices.DeleteFunc(slices.Collect(maps.Values(c.partitions)), func(p *partitionState) bool { return !p.due })
+	due := slices.DeleteFunc(slices.Clone(c.topics), func(t *topicState) bool { return !t.due })
 	// The state may be ahead of this node's disk. Nothing is dead because of a message that a crash could take back.
 	index := m.Node.Applied()
 	durable := func() bool { return m.Log.Durable() >= index }
 	if len(due) > 0 && (!m.await(durable) || (m.Cluster != nil && m.Log.CheckpointAhead())) {
 		return aof.ErrBusy
 	}
-	slices.SortFunc(due, func(a, b *partitionState) int { return cmp.Compare(a.Stream.Topic, b.Stream.Topic) })
 	for rest, together := due, len(due); len(rest) > 0; {
 		scans := c.scan(rest[:min(together, len(rest))], index)
-		for i, p := range rest[:len(scans)] {
-			if failure := c.applyScan(p, scans[i], index); failure != nil {
-				c.stats.failures.Add(1)
-				err = failure
-				p.force = false
-				p.notBefore = c.now.Add(cleanRetryDelay)
-			}
+		for i, t := range rest[:len(scans)] {
+			err = cmp.Or(c.applyScan(t, scans[i], index), err)
 		}
 		rest, together = rest[len(scans):], 2*len(scans) // many more would not fit in memory either
 		// Partitions share segments, so each list that is published by itself has them copied once more.
@@ -299,7 +354,7 @@ func (c *cleaner) cleanDue() (err error) {
 		}
 	}
 	failure := c.rewrite(func(p *partitionState) bool { return p.force })
-	for _, p := range due {
+	for _, p := range c.partitions {
 		if p.force && failure != nil {
 			p.notBefore = c.now.Add(cleanRetryDelay)
 		} else if p.force {
@@ -311,38 +366,58 @@ func (c *cleaner) cleanDue() (err error) {
 	return cmp.Or(failure, err)
 }
 
-// scanResult is what a scan has found in a partition, and how things stood before it.
-type scanResult struct {
-	compact.Result
-	compact.Range
-	missing, atMs uint64 // for the savedProgress
-	refills       uint64
+// topicScan is what a scan has found in a topic's partitions, and how things stood before it.
+type topicScan struct {
+	ranges  []compact.Range
+	results []compact.Result
+	errs    []error  // of finding the ranges
+	missing []uint64 // for the savedProgress
+	atMs    uint64   // likewise
+	refills uint64
 }
 
-// scan reads the partitions together. On a disk that is short of space, that is as many of the first as fit in memory.
-func (c *cleaner) scan(partitions []*partitionState, index uint64) []scanResult {
+// scan reads the topics together. On a disk that is short of space, that is as many of the first as fit in memory.
+func (c *cleaner) scan(topics []*topicState, index uint64) []topicScan {
 	log := c.m.Log
-	scans, ranges := make([]scanResult, len(partitions)), make([]compact.Range, len(partitions))
-	for i, p := range partitions {
-		end, err := c.endOfCleanable(p)
-		floor, _ := c.m.Engine.FloorOf(p.Stream)
-		if err != nil { // or the scan might apply a list with messages that are too young
-			end = floor
+	scans := make([]topicScan, len(topics))
+	var ranges []compact.Range
+	for i, t := range topics {
+		s := topicScan{atMs: c.stampMs(), refills: log.Stats().Refilled.Load()}
+		for _, p := range t.partitions {
+			x, err := c.rangeOf(p)
+			u, _ := log.Stream(p.Stream)
+			s.ranges, s.errs = append(s.ranges, x), append(s.errs, err)
+			s.missing = append(s.missing, u.Next-u.Messages)
 		}
-		u, _ := log.Stream(p.Stream)
-		ranges[i] = compact.Range{Stream: p.Stream, From: floor, To: end, Horizon: p.Horizon}
-		scans[i] = scanResult{
-			Result: compact.Result{Err: err}, Range: ranges[i],
-			missing: u.Next - u.Messages, atMs: c.stampMs(), refills: log.Stats().Refilled.Load(),
-		}
+		scans[i], ranges = s, append(ranges, s.ranges...)
 	}
-	results := c.read(index, ranges...)
-	for i, found := range results {
-		if scans[i].Err == nil {
-			scans[i].Result = found
-		}
+	results, n := c.read(index, ranges...), 0
+	for ; len(results) > 0; n++ {
+		scans[n].results, results = results[:len(scans[n].ranges)], results[len(scans[n].ranges):]
 	}
-	return scans[:len(results)]
+	return scans[:n]
+}
+
+// rangeOf is what a scan may read of p. After an error that is nothing, or it might remove messages that are too young.
+func (c *cleaner) rangeOf(p *partitionState) (compact.Range, error) {
+	floor, _ := c.m.Engine.FloorOf(p.Stream)
+	x := compact.Range{Stream: p.Stream, From: floor, To: floor, Horizon: p.Horizon}
+	end, err := c.endOfCleanable(p)
+	if err != nil {
+		return x, err
+	}
+	x.To, x.UnseenMs = end, compact.None
+	if end = max(end, floor); end >= p.next {
+		return x, nil
+	}
+	r := c.m.Log.NewReader()
+	defer r.Close()
+	x.UnseenMs = 0
+	_, err = r.Read(p.Stream, end, p.next, true, func(sec record.Section) bool {
+		x.UnseenMs = sec.FrameMs
+		return false
+	})
+	return x, err
 }
 
 func (c *cleaner) read(index uint64, ranges ...compact.Range) []compact.Result {
@@ -366,33 +441,51 @@ func (c *cleaner) read(index uint64, ranges ...compact.Range) []compact.Result {
 
 // applyScan takes what a scan has found. When the lists fill their memory, it applies them to the files and goes on
 // without them.
-func (c *cleaner) applyScan(p *partitionState, found scanResult, index uint64) error {
-	progress, clear := p.savedProgress, uint64(compact.None)
-	progress.Missing = found.missing
-	progress.ScannedMs = found.atMs
-	progress.Tombstone = compact.None
-	for ; found.Err == nil; found.Result = c.read(index, found.Range)[0] {
-		clear, progress.Tombstone = min(clear, found.Clear), min(progress.Tombstone, found.Tombstone)
-		progress.Scanned, p.blockedBytes = max(found.End, found.To), found.BlockedBytes
+func (c *cleaner) applyScan(t *topicState, s topicScan, index uint64) (err error) {
+	var failure error
+	for more := true; more && failure == nil; {
+		more = c.takeLists(t, &s, index)
+		if more || c.listBytes > c.m.Memory.Share(cleanListBytes) {
+			failure = c.dropLists()
+		}
+		if more && failure == nil {
+			s.results = c.read(index, s.ranges...)
+		}
+	}
+	for i, p := range t.partitions {
+		if own := cmp.Or(s.errs[i], failure); own != nil {
+			c.stats.failures.Add(1)
+			err, p.force = own, false
+			p.notBefore = c.now.Add(cleanRetryDelay)
+			continue
+		}
+		found := &s.results[i]
+		c.stats.scans.Add(1)
+		p.Missing, p.ScannedMs = s.missing[i], s.atMs
+		p.Scanned, p.seen = max(found.End, s.ranges[i].To), p.next
+		p.Tombstone, p.blockedBytes = found.Tombstone, found.BlockedBytes
+		p.endsDeleted = found.EndsDeleted
+		c.clear.set(p.Stream, found.Clear, s.refills)
+	}
+	return err
+}
+
+// takeLists reports whether some list has ended early, and moves the ranges on for the scan that lists the rest.
+func (c *cleaner) takeLists(t *topicState, s *topicScan, index uint64) (more bool) {
+	for i, p := range t.partitions {
+		found := &s.results[i]
+		if s.errs[i] = cmp.Or(s.errs[i], found.Err); s.errs[i] != nil {
+			continue
+		}
 		c.setList(p, nil)
+		s.ranges[i].ListFrom = found.End
 		if found.Dead {
 			c.setList(p, &liveList{List: found.List, index: index, made: c.now})
+			s.ranges[i].ListFrom = found.List.To
 		}
-		more := found.Dead && found.List.To < found.End
-		if more || c.listBytes > c.m.Memory.Share(cleanListBytes) {
-			if err := c.dropLists(); err != nil {
-				return err
-			}
-		}
-		if !more {
-			c.stats.scans.Add(1)
-			p.savedProgress, p.seen = progress, p.next
-			c.clear.set(p.Stream, clear, found.refills)
-			break
-		}
-		found.From = found.List.To
+		more = more || s.ranges[i].ListFrom < found.End
 	}
-	return found.Err
+	return more
 }
 
 func (c *cleaner) lowOnDisk() bool {

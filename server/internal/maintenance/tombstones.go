@@ -17,11 +17,11 @@ import (
 
 // A partition's tombstones go in three steps, each of which is an offset that moves up:
 //
-//	clear    below it, no tombstone hides a message on this node's disk. Only a scan of this process can tell
+//	clear    below it, no tombstone hides a dead message on this node's disk. Only a scan of this process can tell
 //	cleared  all members were clear up to here, so that no mix of their files brings a deleted key back
 //	horizon  that was the topic's tombstone time ago, so that a reader who got an older message has had time to go on
 //
-// The next scan finds the tombstones below the horizon dead.
+// The next scan finds the tombstones below the horizon dead, unless they hide a live value in another partition.
 
 const (
 	cleanerFile           = "cleaner.json"
@@ -93,11 +93,12 @@ func (m *Maintainer) Cleared(offsets []raftlog.StreamOffset) {
 }
 
 // tombstonesWantScan moves the horizon, and reports whether a scan would let tombstones take their next step.
-func (c *cleaner) tombstonesWantScan(p *partitionState, u aof.Usage) bool {
+// shrunk says that messages of the topic have left the disk since the last scan.
+func (c *cleaner) tombstonesWantScan(p *partitionState, shrunk bool) bool {
 	if p.Cleared > p.Horizon && c.since(&p.ClearedMs) >= p.policy.TombstoneMs {
 		p.Horizon = p.Cleared
 	}
-	clear, shrunk := c.clear.get(c.m.Log, p.Stream, 0), p.Missing != u.Next-u.Messages
+	clear := c.clear.get(c.m.Log, p.Stream, 0)
 	blocked := p.Tombstone != compact.None && clear.offset <= max(p.Tombstone, p.Cleared)
 	wanted := clear.wanted > clear.offset && (shrunk || (clear.offset == 0 && p.blockedBytes == 0) ||
 		(clear.offset == p.Scanned && p.next > p.Scanned))

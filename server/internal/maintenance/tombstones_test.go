@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"ayder/aof"
 	"ayder/aof/aoftest"
 	"ayder/internal/clock"
 	"ayder/server/internal/compact"
@@ -37,7 +36,7 @@ func TestARestartDoesNotShortenTheTimeOfTombstones(t *testing.T) {
 		p.ClearedMs = uint64(now.Add(cleared).UnixMilli())
 		for _, at := range []time.Duration{-7 * day, 0, wait - time.Hour, wait + time.Hour} {
 			log.now = now.Add(at)
-			m.cleaner.tombstonesWantScan(p, aof.Usage{})
+			m.cleaner.tombstonesWantScan(p, false)
 			if gone := p.Horizon > 0; gone != (at > wait) {
 				t.Fatalf("cleared at %v: at %v the horizon is %d", cleared, at, p.Horizon)
 			}
