@@ -47,10 +47,12 @@ func TestCompactionSettings(t *testing.T) {
 	f.conflicts("POST", "/broker/topics/t/partitions", `{"partitions":4}`, "keys would move")
 }
 
+const countsInWindows = `"aggregate":{"measures":[{"op":"count"}]},"window":{"type":"tumbling","size_ms":1000}`
+
 func TestWhatNeedsEveryMessageExcludesCompaction(t *testing.T) {
 	f := newFixture(t, "auto", func(o *settings) { o.Loops = 4 })
 	f.topicsOf(1, "t", "jobs", "out")
-	const pipeline = `{"name":"p","query":{"source":{"topic":"t"}},"into":"out"}`
+	const pipeline = `{"name":"p","query":{"source":{"topic":"t"},` + countsInWindows + `},"into":"out"}`
 	f.expect(201, "PUT", "/broker/queues/t/g", `{"dead_letter_topic":"d"}`)
 	f.conflicts("POST", compactT, compactOn, `queue group "g"`)
 	f.conflicts("POST", "/broker/topics", `{"name":"d","compact":true}`, "dead letters")
@@ -68,7 +70,7 @@ func TestWhatNeedsEveryMessageExcludesCompaction(t *testing.T) {
 		f.conflicts("PUT", "/broker/queues/t/g", `{}`, "queue groups")
 		f.conflicts("POST", "/broker/queues/t/g/take", "", "queue groups")
 		f.conflicts("PUT", "/broker/queues/jobs/g", `{"dead_letter_topic":"t"}`, "dead letters")
-		f.conflicts("POST", "/broker/pipelines", pipeline, "pipeline's input")
+		f.conflicts("POST", "/broker/pipelines", pipeline, "a window needs retractions")
 	}
 	f.expect(200, "POST", "/broker/topics/jobs/compaction", compactOn) // the refused group has left nothing
 
@@ -87,6 +89,49 @@ func TestWhatNeedsEveryMessageExcludesCompaction(t *testing.T) {
 		both.Wait()
 		if (a != 200 || b != 409) && (a != 409 || b != 201) {
 			t.Errorf("compaction got %d, and %s got %d", a, rival[1], b)
+		}
+	}
+}
+
+func TestWhatNeedsRetractionsIsRefusedInAnyOrder(t *testing.T) {
+	f := newFixture(t, "auto")
+	f.topicsOf(1, "events")
+	n := 0
+	const interval = "e._time BETWEEN t._time AND t._time + INTERVAL '1 hour'"
+	for _, c := range [][2]string{
+		{"SELECT _key.id AS _key, v FROM t WHERE v > 0", ""},
+		{"SELECT k, count(*) AS n FROM t GROUP BY k, TUMBLE(_time, INTERVAL '1 hour')", "a window"},
+		{"SELECT lag(v) OVER (PARTITION BY k ORDER BY _time) AS before FROM t", "OVER"},
+		{"SELECT k AS _key, v FROM t", "a column _key"},
+		{"SELECT _key, v FROM (SELECT k AS _key, v FROM t)", "a column _key"},
+		{"SELECT e FROM t, UNNEST(t.list) AS u(e)", "UNNEST"},
+		{"SELECT v FROM t WHERE v > 0 UNION ALL SELECT v FROM events", "UNION ALL"},
+		{"SELECT t.v FROM t JOIN events e ON e.k = t.k AND " + interval, "JOIN TABLE"},
+	} {
+		text, why := c[0], c[1]
+		for last := range 3 {
+			n++
+			in, out := fmt.Sprint("in", n), fmt.Sprint("out", n)
+			f.topicsOf(1, in, out)
+			statement := fmt.Sprintf("CREATE PIPELINE p INTO %s AS %s", out,
+				strings.Replace(text, "FROM t", "FROM "+in+" t", 1))
+			steps := [][2]string{
+				{"/broker/sql", statement},
+				{"/broker/topics/" + in + "/compaction", compactOn},
+				{"/broker/topics/" + out + "/compaction", compactOn},
+			}
+			steps[2], steps[last] = steps[last], steps[2]
+			var refusals string
+			for _, step := range steps {
+				if status, body := f.call("POST", step[0], step[1]); status >= 300 {
+					refusals += fmt.Sprint(status, " ", body)
+				}
+			}
+			if (refusals == "") != (why == "") || !strings.Contains(refusals, why) ||
+				(why != "" && !strings.Contains(refusals, "needs retractions")) {
+				t.Errorf("%q: %s", steps, refusals)
+			}
+			f.call("DELETE", "/broker/pipelines/p", "")
 		}
 	}
 }

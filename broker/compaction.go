@@ -4,7 +4,6 @@ import (
 	"cmp"
 
 	"ayder/aof"
-	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
 )
@@ -12,6 +11,7 @@ import (
 // SetCompaction changes a topic's compaction. change gets the present setting, or the defaults with On unset if there
 // is none. It runs on a loop, perhaps several times. If it changes nothing, nothing is written.
 func (c *Call) SetCompaction(name string, change func(*engine.Compaction) error) error {
+	plans := c.plansBeforeCompaction(name)
 	return c.changeTopic(name, aof.NoWrites, func(s *engine.Shard, b *record.Batch) (engine.TopicChange, error) {
 		t, err := c.broker.Topic([]byte(name))
 		if err != nil {
@@ -29,20 +29,20 @@ func (c *Call) SetCompaction(name string, change func(*engine.Compaction) error)
 			if err := cmp.Or(c.broker.mayCompact(name), c.checkUnseenPipelines(t)); err != nil {
 				return engine.TopicChange{}, err
 			}
+			if err := c.checkPipelinesFollow(t, plans); err != nil {
+				return engine.TopicChange{}, err
+			}
 		}
 		return s.Catalogue().SetCompaction(b, []byte(name), to)
 	})
 }
 
-// checkUnseenPipelines refuses to compact the input of a pipeline that the token may not know of. The engine would
-// refuse it too, but with the pipeline's name.
+// checkUnseenPipelines refuses to compact a topic in the pattern of a pipeline that the token may not know of. The
+// engine would refuse it too, but with the pipeline's name.
 func (c *Call) checkUnseenPipelines(t *engine.Topic) error {
 	for _, p := range c.Engine.Pipelines() {
-		for source := range p.Spec().Inputs {
-			if reads, _ := c.Engine.PipelineReads(p.Spec(), source, t); reads && !c.CanSee(p) {
-				return problem.CompactionConflict.With(
-					"topic %q cannot be compacted: a pipeline needs all its messages", t.Name())
-			}
+		if c.Engine.ReadsByPattern(p.Spec(), t) && !c.CanSee(p) {
+			return errUnseenPipeline(t)
 		}
 	}
 	return nil

@@ -45,13 +45,6 @@ func (c *Call) CreatePipeline(name string, d eval.Definition) (id uint32, create
 func (c *Call) createPipeline(
 	l *Loop, plan *eval.Plan, spec *engine.PipelineSpec,
 ) (none engine.Change, created bool, _ error) {
-	for _, in := range spec.Inputs {
-		if t := l.engine.TopicByID(in.Topic); t != nil {
-			if err := l.engine.CheckPipelineInput(t.Name()); err != nil {
-				return none, false, topicError(err, t.Name())
-			}
-		}
-	}
 	if err := cmp.Or(c.findOutputs(l, plan, spec), l.awaitPipelines()); err != nil {
 		return none, false, err
 	}

@@ -84,6 +84,9 @@ func (c *Call) findOutput(l *Loop, topic string, partition uint32) (none record.
 // prepareOutputs rejects a cycle, and creates a missing topic, for which it returns a *Wait. No change of a pipeline
 // may be in flight, since it may be the other half of a cycle.
 func (c *Call) prepareOutputs(l *Loop, plan *eval.Plan, spec *engine.PipelineSpec) error {
+	if err := c.prepareCompacted(l, plan, spec); err != nil {
+		return err
+	}
 	own := pipelineEnds{inputs: spec.Inputs}
 	for i, name := range plan.Outputs() {
 		own.outputs = append(own.outputs, pipelineOutput{name, outputStreams(spec)[i]})

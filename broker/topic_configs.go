@@ -13,6 +13,7 @@ import (
 func (c *Call) ConfigureTopic(
 	name string, trial bool, change func(*engine.TopicSpec) (engine.RetentionUpdate, error),
 ) error {
+	plans := c.plansBeforeCompaction(name)
 	return c.write(Catalogue, func(l *Loop) (command, error) {
 		t, err := c.broker.Topic([]byte(name))
 		if err != nil {
@@ -26,6 +27,9 @@ func (c *Call) ConfigureTopic(
 		u.Scope, u.Topic = engine.OneTopic, []byte(name)
 		if err == nil {
 			err = cmp.Or(c.broker.mayConfigure(t.Spec(), to), topicError(topics.CheckTiered(t, &u), name))
+		}
+		if err == nil && to.Compaction.On && !t.Compacted() {
+			err = c.checkPipelinesFollow(t, plans)
 		}
 		if err == nil && trial && to.Compaction.On && !t.Compacted() {
 			return command{}, topicError(topics.TryCompaction(t), name)

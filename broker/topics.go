@@ -43,14 +43,17 @@ func (b *Broker) DefaultSpec(name string) engine.TopicSpec {
 // AutoCreate creates the missing topic for a write of size bytes. It never returns nil: on success r has to Wait.
 // refusal is the error that the write would get on a topic with default settings; if it is set, no topic is created.
 func (l *Loop) AutoCreate(r *Request, name []byte, size int, refusal error) error {
-	spec := l.broker.DefaultSpec(string(name))
+	return l.autoCreate(r, l.broker.DefaultSpec(string(name)), size, refusal)
+}
+
+func (l *Loop) autoCreate(r *Request, spec engine.TopicSpec, size int, refusal error) error {
 	if !l.broker.options.AutoCreate {
 		return topicError(engine.ErrNoTopic, spec.Name)
 	}
 	if err := l.Route(r, Catalogue); err != nil {
 		return err
 	}
-	if b := l.shard.Catalogue().CreatingTopic(name); b != nil { // perhaps with other settings: those count then
+	if b := l.shard.Catalogue().CreatingTopic([]byte(spec.Name)); b != nil { // its settings count then
 		return &Wait{batch: b}
 	}
 	if err := cmp.Or(l.broker.CheckHome("topic", spec.Name), refusal); err != nil {

@@ -2545,7 +2545,8 @@ paths:
       summary: Turn a topic's compaction on or off, or change it
       description: |
         `/docs/api` explains compacted topics. Omitted fields keep their values. Turning it off resets them, and brings no message
-        back. A topic that has queue groups, takes dead letters or is a pipeline's input gets 409 `compaction_conflict`.
+        back. A topic that has queue groups, takes dead letters or has a pipeline that would need retractions gets 409
+        `compaction_conflict`.
 
         Turning it on moves nothing, so a key that is in several partitions keeps a message in each. Each node removes messages
         on its own, so nodes may have different holes between offsets.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+
+	"ayder/internal/record"
 )
 
 // conflicts keeps compaction away from the topics that queue groups read, where a job must not vanish. The two are
@@ -63,11 +65,22 @@ func (e *Engine) admitQueue(q *Queue, t *Topic, dead string) error {
 	return err
 }
 
-// CheckPipelineInput returns a ConflictError if a topic is, was or is about to be compacted.
-func (e *Engine) CheckPipelineInput(name string) error {
+// CompactedSoon reports whether a topic is compacted, or about to be. Any goroutine may ask.
+func (e *Engine) CompactedSoon(t *Topic) bool {
 	e.conflicts.mu.Lock()
 	defer e.conflicts.mu.Unlock()
-	return e.needsAll(name, "be a pipeline's input")
+	_, coming := e.conflicts.compacting[t.id]
+	return coming || e.Compacted(record.Stream{Topic: t.id})
+}
+
+// ReadsByPattern reports whether a pattern of a pipeline reads a topic now. Any goroutine may ask.
+func (e *Engine) ReadsByPattern(p *PipelineSpec, t *Topic) bool {
+	for source := range p.Inputs {
+		if reads, _ := e.PipelineReads(p, source, t); reads && p.Inputs[source].Pattern != nil {
+			return true
+		}
+	}
+	return false
 }
 
 func (e *Engine) needsAll(name, use string) error {
@@ -82,7 +95,8 @@ func (e *Engine) needsAll(name, use string) error {
 	return nil
 }
 
-// admitCompaction enters a topic, which may be new, whose compaction is about to be turned on.
+// admitCompaction enters a topic, which may be new, whose compaction is about to be turned on. The caller must judge
+// the pipelines that name it, since that depends on their queries.
 func (e *Engine) admitCompaction(id uint32, name string) error {
 	const not = "topic %q cannot be compacted: "
 	t := e.TopicByID(id)
@@ -98,10 +112,8 @@ func (e *Engine) admitCompaction(id uint32, name string) error {
 		if p.spec.DeadLetters.Topic == id {
 			return conflict(not+"a pipeline keeps its dead letters there", name)
 		}
-		for source := 0; t != nil && source < len(p.spec.Inputs); source++ { // patterns leave a new one out
-			if reads, _ := e.PipelineReads(&p.spec, source, t); reads {
-				return conflict(not+"pipeline %q needs all its messages", name, p.spec.Name)
-			}
+		if t != nil && e.ReadsByPattern(&p.spec, t) { // patterns leave a new one out
+			return conflict(not+"the pattern of pipeline %q needs all its messages", name, p.spec.Name)
 		}
 	}
 	e.conflicts.mu.Lock()

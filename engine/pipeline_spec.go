@@ -120,7 +120,7 @@ func (e *Engine) PipelineReads(p *PipelineSpec, source int, t *Topic) (reads boo
 		return false, ""
 	case t.Mode() != Sealed:
 		return false, "it is a rocket topic, whose messages cannot be read again after a restart"
-	case e.CheckPipelineInput(t.Name()) != nil:
+	case e.CompactedSoon(t) || e.MayHaveHoles(record.Stream{Topic: t.id}):
 		return false, "it is or was compacted, so messages may be missing"
 	}
 	return true, ""

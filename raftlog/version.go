@@ -29,6 +29,8 @@ const (
 	VersionIncrements Version = 14
 	// VersionDeadlines has journals with notes, and the saved states of joins with deadlines and of guarded sessions.
 	VersionDeadlines Version = 14
+	// VersionCompactedInputs has pipelines that read compacted topics, and cleaners that keep tombstones for them.
+	VersionCompactedInputs Version = 14
 	// VersionDispatch has queue groups that dispatch by priority or fairly, and that defer messages.
 	VersionDispatch Version = 14
 	// VersionSmallSections has idempotency keys that cover several sections.

@@ -86,6 +86,7 @@ type definition struct {
 	times       query.TimeOptions
 	schemaBytes int
 	remembers   bool
+	keepsKeys   bool // see Plan.KeepsKeys
 	grouped     bool // it has windows
 	headers     bool // it reads them
 	sql         bool
@@ -235,6 +236,7 @@ func (r *Executor) compile(revision uint32, text []byte) (d definition, _ error)
 	if d.op, d.tables, err = p.operatorWithTables(r.schema); err != nil {
 		return d, failPipe("it no longer compiles: %v", err)
 	}
+	d.keepsKeys = p.KeepsKeys()
 	switch {
 	case p.statement != nil:
 		d.times, d.sql = p.statement.Select.TimeOptions, true

@@ -52,6 +52,7 @@ type pipeCursor struct {
 	partition *engine.Partition
 	source    uint8
 	piped     bool   // a pipeline writes to it
+	compacted bool   // as of the last scan
 	goal      uint64 // see passedFrontier
 	saved     uint64 // where the state was last saved
 	from      uint64 // where the last step ended
@@ -124,6 +125,7 @@ func (r *Executor) scanPartition(c *pipeCursor) {
 		c.end = next
 		s.grewAt, s.idle = r.scannedAt, false
 	}
+	c.compacted = c.topic == 0 && r.env.Engine.Compacted(c.stream)
 	s.written = s.written || c.end > c.partition.Floor() || c.end > c.from
 	if c.saved < c.read && c.saved < c.partition.FirstLocal() {
 		r.saveSoon()

@@ -75,6 +75,9 @@ func (r *Executor) place(c *pipeCursor) (there bool, err error) {
 // pattern takes those topic by topic: changing among thousands of topics costs more than a message does. The
 // messages behind c's may be older by the lateness.
 func (r *Executor) rank(c *pipeCursor) mergeRank {
+	if c.compacted && c.i < len(c.page.messages) {
+		return c.rankAsStored()
+	}
 	if c.topic == 0 || r.windows == nil || r.paced != nil || c.placeMs == noTime {
 		return c.rank()
 	}
@@ -194,6 +197,7 @@ func (r *Executor) first(source int) *pipeCursor {
 	} else {
 		s.held = r.windows != nil && len(s.cursors) > 1 && r.awaitsPartitions(s, c)
 	}
+	s.held = s.held || r.awaitsEarlierFrames(s, c)
 	if s.held {
 		return nil
 	}

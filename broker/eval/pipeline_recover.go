@@ -311,7 +311,7 @@ func (r *Executor) replayMessages(a journalAction, slot *replaySlot, count uint6
 		if there {
 			err = r.replayMessage(slot.cursor, a)
 		} else {
-			r.lostInReplay++
+			r.lostInReplay += r.lostAmong(slot.cursor, slot.next, slot.next+1)
 		}
 		if err != nil {
 			return err

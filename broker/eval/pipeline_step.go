@@ -243,7 +243,7 @@ func (r *Executor) push(c *pipeCursor, action journalAction) (late, skipped bool
 	r.unsavedBytes += max(len(m.Key)+len(m.Value), 1) // an empty one is replayed too
 	r.rowBytesLeft, r.unwritable = pipeMessageRows, nil
 	r.pushing = c
-	rows, arena := len(r.rows), len(r.arena)
+	rows, arena, emitted := len(r.rows), len(r.arena), r.emitted
 	switch action {
 	case actionSkip:
 		r.pushing = nil
@@ -261,6 +261,9 @@ func (r *Executor) push(c *pipeCursor, action journalAction) (late, skipped bool
 	late, why := r.op.Dropped()
 	if why = cmp.Or(why, r.unwritable); why != nil && r.windows == nil { // a part of its rows would look like all
 		r.rows, r.arena = r.rows[:rows], r.arena[:arena]
+	}
+	if err == nil && (why != nil || r.emitted == emitted) && !r.pending() {
+		err = r.deleteStaleRow(c)
 	}
 	if late {
 		r.addLetter(c, "late")
@@ -331,7 +334,7 @@ func (r *Executor) takePages() (pages []engine.PipelinePage, lost uint64) {
 		pages = append(pages, engine.PipelinePage{
 			Source: c.source, Topic: c.topic, Partition: c.stream.Partition, From: c.from, To: c.read,
 		})
-		lost += c.read - c.from - c.taken
+		lost += min(c.read-c.from-c.taken, r.lostAmong(c, c.from, c.read))
 		c.from, c.taken = c.read, 0
 		c.slot = 0
 	}

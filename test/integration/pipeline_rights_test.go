@@ -117,6 +117,10 @@ func TestARefusedCompactionNamesOnlyAPipelineThatTheTokenMayKnow(t *testing.T) {
 	tenant.expectText(409, compact, "compacted: a pipeline needs all")
 	root.expectText(409, compact, "fraud")
 	root.expect(200, "DELETE /broker/pipelines/fraud")
-	tenant.expect(201, `POST /broker/pipelines {"name":"t.p","into":"t.out","query":{"source":{"topic":"t.in"}}}`)
+	const counts = `"sql":"SELECT count(*) AS n FROM \"t.in\" GROUP BY TUMBLE(_time, INTERVAL '1 hour')"}`
+	root.expect(201, `POST /broker/pipelines {"name":"fraud","into":"out",`+counts)
+	tenant.expectText(409, compact, "compacted: a pipeline needs all")
+	root.expect(200, "DELETE /broker/pipelines/fraud")
+	tenant.expect(201, `POST /broker/pipelines {"name":"t.p","into":"t.out",`+counts)
 	tenant.expectText(409, compact, "t.p")
 }

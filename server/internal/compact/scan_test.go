@@ -77,9 +77,10 @@ func model(partitions [][]message, ranges []Range, x Range) (live []uint64, clea
 		same := own[m.key]
 		later := same[slices.Index(same, m)+1:]
 		everywhere := m.everywhere && len(others) > 0
+		deletedAgain := slices.ContainsFunc(later, func(l message) bool { return l.everywhere })
 		switch {
 		case m.key == "":
-		case len(later) > 0 && (!everywhere || slices.ContainsFunc(later, func(l message) bool { return l.everywhere })):
+		case len(later) > 0 && (!everywhere || deletedAgain):
 			continue
 		case !m.null && m.offset != last && deletedIn(others, m):
 			continue
@@ -293,7 +294,8 @@ func TestFullListsGoThroughTheLogInOrder(t *testing.T) {
 func mustAgree(t *testing.T, r *rand.Rand, found Result, topic [][]message, ranges []Range, x Range, listBytes int) {
 	all := topic[x.Stream.Partition]
 	live, clear := model(topic, ranges, x)
-	listBytes /= len(slices.DeleteFunc(slices.Clone(ranges), func(o Range) bool { return o.Stream.Topic != x.Stream.Topic }))
+	ofOtherTopic := func(o Range) bool { return o.Stream.Topic != x.Stream.Topic }
+	listBytes /= len(slices.DeleteFunc(slices.Clone(ranges), ofOtherTopic))
 	l, end := found.List, all[len(all)-1].offset+1
 	if found.Err != nil || found.End != end || found.Clear != clear || found.Dead != (len(live) < len(all)) {
 		t.Fatalf("%+v; want the end %d, clear at %d", found, end, clear)

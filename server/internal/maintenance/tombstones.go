@@ -19,7 +19,8 @@ import (
 //
 //	clear    below it, no tombstone hides a dead message on this node's disk. Only a scan of this process can tell
 //	cleared  all members were clear up to here, so that no mix of their files brings a deleted key back
-//	horizon  that was the topic's tombstone time ago, so that a reader who got an older message has had time to go on
+//	horizon  that was the topic's tombstone time ago, so that a reader who got an older message has had time to go on,
+//	         and all pipelines have read that far
 //
 // The next scan finds the tombstones below the horizon dead, unless they hide a live value in another partition.
 
@@ -95,7 +96,8 @@ func (m *Maintainer) Cleared(offsets []raftlog.StreamOffset) {
 // tombstonesWantScan moves the horizon, and reports whether a scan would let tombstones take their next step.
 // shrunk says that messages of the topic have left the disk since the last scan.
 func (c *cleaner) tombstonesWantScan(p *partitionState, shrunk bool) bool {
-	if p.Cleared > p.Horizon && c.since(&p.ClearedMs) >= p.policy.TombstoneMs {
+	if p.Cleared > p.Horizon && c.since(&p.ClearedMs) >= p.policy.TombstoneMs &&
+		c.m.Engine.UnreadByPipelines(p.Stream) >= p.Cleared {
 		p.Horizon = p.Cleared
 	}
 	clear := c.clear.get(c.m.Log, p.Stream, 0)
