@@ -2545,7 +2545,8 @@ paths:
       summary: Turn a topic's compaction on or off, or change it
       description: |
         `/docs/api` explains compacted topics. Omitted fields keep their values. Turning it off resets them, and brings no message
-        back. A topic that has queue groups, takes dead letters or is a pipeline's input gets 409 `compaction_conflict`.
+        back. A topic that has queue groups, takes dead letters or has a pipeline that would need retractions gets 409
+        `compaction_conflict`.
 
         Turning it on moves nothing, so a key that is in several partitions keeps a message in each. Each node removes messages
         on its own, so nodes may have different holes between offsets.
@@ -2564,7 +2565,7 @@ paths:
                 tombstone_ms: {type: integer, format: int64, minimum: 0, default: 86400000, description: a tombstone stays readable at least this long}
                 min_lag_ms: {type: integer, format: int64, minimum: 0, default: 0, description: no younger message is removed}
                 max_lag_ms: {type: integer, format: int64, minimum: 0, default: 0, description: 'replaced messages are removed after about this long, however few they are; 0: no limit'}
-                dirty_ratio: {type: number, minimum: 0, maximum: 1, default: 0.5, description: the share of a partition that must be new before it is cleaned}
+                dirty_ratio: {type: number, minimum: 0, maximum: 1, default: 0.5, description: the share of the topic that must be new before it is cleaned}
                 retention: {type: boolean, description: 'retention applies as well. Default: whether the topic has limits of its own'}
       responses:
         '200':
