@@ -88,6 +88,7 @@ type definition struct {
 	remembers   bool
 	keepsKeys   bool // see Plan.KeepsKeys
 	grouped     bool // it has windows
+	over        bool // it has a function with OVER
 	headers     bool // it reads them
 	sql         bool
 	keysByValue bool // see query.Program.KeysByValue
@@ -242,6 +243,7 @@ func (r *Executor) compile(revision uint32, text []byte) (d definition, _ error)
 	case p.statement != nil:
 		d.times, d.sql = p.statement.Select.TimeOptions, true
 		d.keysByValue, d.headers = p.statement.Select.KeysByValue(), p.statement.Select.ReadsHeaders()
+		d.over = p.statement.Select.HasOver()
 		d.metered, _ = d.op.(query.Metered)
 	case p.query != nil:
 		d.times, d.headers = p.query.TimeOptions(), p.query.Filter.ReadsHeaders()
@@ -314,7 +316,7 @@ func (r *Executor) follow() error {
 		return failPipe("its new definition cannot keep the open windows: %v", err)
 	}
 	if r.windows == nil && d.windows != nil {
-		r.wholeFromMs = pastUnread
+		r.wholeFromMs = r.pastFor(&d, nil)
 	}
 	d.op.Adopt(r.op)
 	r.watch = query.InputWatch{}
@@ -344,7 +346,7 @@ func (r *Executor) discard(watermarkMs []int64) error {
 		}
 		d.windows.StartAt(i, watermarkMs[i])
 	}
-	r.wholeFromMs, r.mustSave = r.pastOfDiscarded(watermarkMs), true
+	r.wholeFromMs, r.mustSave = r.pastFor(&d, watermarkMs), true
 	r.watch = query.InputWatch{}
 	r.use(d)
 	return nil
