@@ -243,7 +243,8 @@ func (r *Executor) push(c *pipeCursor, action journalAction) (late, skipped bool
 	r.unsavedBytes += max(len(m.Key)+len(m.Value), 1) // an empty one is replayed too
 	r.rowBytesLeft, r.unwritable = pipeMessageRows, nil
 	r.pushing = c
-	rows, arena, emitted := len(r.rows), len(r.arena), r.emitted
+	rows, arena := len(r.rows), len(r.arena)
+	emitted := r.emitted
 	switch action {
 	case actionSkip:
 		r.pushing = nil

@@ -67,7 +67,12 @@ func (k splitTable) mustEndWith(want string) {
 
 func TestAKeyThatIsDeletedWithoutAPartitionLeavesThemAll(t *testing.T) {
 	k := startSplitTable(t)
-	k.putInBoth("single", "batch", "routed", "atomic", "back")
+	k.putInBoth("single", "batch", "routed", "atomic", "piped", "back")
+	k.do("POST", "/broker/sql", `CREATE PIPELINE p INTO split AS SELECT * FROM "table"`)
+	k.remove("piped")
+	testkit.Eventually(t, "the pipeline has passed it on", func() bool {
+		return strings.Contains(stored(t, k.server, "split", 2), "-piped")
+	})
 	k.write("null=1&key=single", "")
 	k.do("POST", "/broker/topics/split/produce-ndjson?envelope=1", `{"key":"batch","null":true}`)
 	k.do("POST", "/broker/topics/split/produce-ndjson?envelope=1&route=key", `{"key":"routed","null":true}`)

@@ -127,7 +127,8 @@ func (s *spill) advance(c *runCursor) error {
 	if err := s.write(c.held[:c.done], c.at, &c.sumWritten); err != nil {
 		return err
 	}
-	c.at, c.held, c.done = c.at+c.done, slices.Delete(c.held, 0, c.done), 0
+	c.at += c.done
+	c.held, c.done = slices.Delete(c.held, 0, c.done), 0
 	if c.at < c.end {
 		kept := len(c.held)
 		c.held = slices.Grow(c.held, 1)
