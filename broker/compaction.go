@@ -26,7 +26,8 @@ func (c *Call) SetCompaction(name string, change func(*engine.Compaction) error)
 			return engine.TopicChange{}, err
 		}
 		if to.On && !t.Compacted() {
-			if err := cmp.Or(c.broker.mayCompact(name), c.checkUnseenPipelines(t)); err != nil {
+			err := cmp.Or(c.broker.mayCompact(name), checkSpreading(c.Engine, t), c.checkUnseenPipelines(t))
+			if err != nil {
 				return engine.TopicChange{}, err
 			}
 		}

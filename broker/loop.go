@@ -57,7 +57,7 @@ func newLoop(b *Broker, n *netpoll.Loop, frontend Frontend, counters *metrics.Co
 	l.notifier = notifier{loop: l, feeds: map[record.Stream]*feed{}, outbox: make([][]record.Stream, len(b.loops))}
 	l.keys.loop, l.atomics.loop = l, l
 	l.members = Members{loop: l, groups: map[string]map[string]*session{}}
-	l.pipelines = pipelines{loop: l, running: map[uint32]*pipeline{}}
+	l.pipelines = pipelines{loop: l, running: map[uint32]*pipeline{}, inRounds: map[uint32][]*spreadStep{}}
 
 	l.batches.start(l)
 	l.replicas, _ = l.batches.log.(Replicated)

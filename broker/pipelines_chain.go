@@ -38,7 +38,7 @@ func (p *pipeline) publishFrontiers() (done bool) {
 		p.frontiers = nil
 	}
 	for ; len(p.frontiers) > 0; p.frontiers = p.frontiers[1:] {
-		if applied, _ := l.shard.Steps().Count(into, p.ID()); applied < p.frontiers[0].Steps {
+		if p.visibleSteps(into) < p.frontiers[0].Steps {
 			return false
 		}
 		l.broker.env.Chains.Publish(p.ID(), p.frontiers[0])

@@ -56,11 +56,7 @@ func (p *pipeline) onLettersSent(letters *pipelineLetters, err error) {
 	case errors.Is(err, errLettersTopicDeleted):
 		p.fail(errLettersTopicDeleted.Message)
 	default:
-		p.state, p.reason = stateWaiting, "its dead letters cannot be written: "+problem.From(err).Message
-		p.loop.SetTimer(&p.timer, p.loop.net.Now()+int64(deadLetterRetryAfter), func(int64) {
-			p.loop.pipelines.ready = append(p.loop.pipelines.ready, p)
-			p.loop.net.WakeAt(p.loop.net.Now())
-		})
+		p.writeLater("its dead letters cannot be written: " + problem.From(err).Message)
 	}
 }
 

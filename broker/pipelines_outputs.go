@@ -86,8 +86,9 @@ func (c *Call) findOutput(l *Loop, topic string, partition uint32) (none record.
 func (c *Call) prepareOutputs(l *Loop, plan *eval.Plan, spec *engine.PipelineSpec) error {
 	own := pipelineEnds{inputs: spec.Inputs}
 	for i, name := range plan.Outputs() {
-		own.outputs = append(own.outputs, pipelineOutput{name, outputStreams(spec)[i]})
+		own.outputs = append(own.outputs, pipelineOutput{topic: name, stream: outputStreams(spec)[i]})
 	}
+	own.outputs[0].spread = l.engine.Compacted(spec.Into) && spec.Into.Partition == 0
 	others := otherPipelines(l.engine, spec.Name)
 	for i, out := range own.outputs {
 		if own.readsAgain(out, others) {
@@ -103,6 +104,22 @@ func (c *Call) prepareOutputs(l *Loop, plan *eval.Plan, spec *engine.PipelineSpe
 	return nil
 }
 
+// checkSpreading refuses to compact a topic if a pipeline's rows would come back to it from their keys' partitions.
+func checkSpreading(e *engine.Engine, t *engine.Topic) error {
+	for _, p := range e.Pipelines() {
+		if p.Spec().Into.Topic != t.ID() || p.Spec().Into.Partition != 0 {
+			continue
+		}
+		own := endsOf(e, p.Spec())
+		own.outputs[0].spread = true
+		if own.readsAgain(own.outputs[0], otherPipelines(e, p.Spec().Name)) {
+			return problem.CompactionConflict.With(
+				"topic %q cannot be compacted: rows in all its partitions would create a cycle of pipelines", t.Name())
+		}
+	}
+	return nil
+}
+
 func outputStreams(spec *engine.PipelineSpec) [2]record.Stream {
 	return [...]record.Stream{spec.Into, spec.DeadLetters}
 }
@@ -111,6 +128,7 @@ func outputStreams(spec *engine.PipelineSpec) [2]record.Stream {
 type pipelineOutput struct {
 	topic  string
 	stream record.Stream
+	spread bool // rows may go to any partition
 }
 
 // pipelineEnds is what a pipeline reads and writes.
@@ -122,18 +140,22 @@ type pipelineEnds struct {
 // otherPipelines returns the ends of all pipelines but one.
 func otherPipelines(e *engine.Engine, except string) (all []pipelineEnds) {
 	for _, p := range e.Pipelines() {
-		if p.Spec().Name == except {
-			continue
+		if p.Spec().Name != except {
+			all = append(all, endsOf(e, p.Spec()))
 		}
-		ends := pipelineEnds{inputs: p.Spec().Inputs}
-		for _, s := range outputStreams(p.Spec()) {
-			if t := e.TopicByID(s.Topic); t != nil {
-				ends.outputs = append(ends.outputs, pipelineOutput{t.Name(), s})
-			}
-		}
-		all = append(all, ends)
 	}
 	return all
+}
+
+// endsOf does not tell whether a pipeline has named partition 0, since a loop may not parse its statement.
+func endsOf(e *engine.Engine, spec *engine.PipelineSpec) pipelineEnds {
+	ends := pipelineEnds{inputs: spec.Inputs}
+	for _, s := range outputStreams(spec) {
+		if t := e.TopicByID(s.Topic); t != nil {
+			ends.outputs = append(ends.outputs, pipelineOutput{t.Name(), s, t.Compacted() && s.Partition == 0})
+		}
+	}
+	return ends
 }
 
 func (p *pipelineEnds) reads(from pipelineOutput) bool {
@@ -142,7 +164,7 @@ func (p *pipelineEnds) reads(from pipelineOutput) bool {
 		if in.Pattern != nil {
 			return in.Pattern.Matches(from.topic) && !slices.ContainsFunc(p.outputs, own)
 		}
-		return in.Topic == from.stream.Topic && (in.All || in.Partition == from.stream.Partition)
+		return in.Topic == from.stream.Topic && (in.All || from.spread || in.Partition == from.stream.Partition)
 	})
 }
 

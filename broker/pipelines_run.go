@@ -35,6 +35,7 @@ type pipelines struct {
 	publishing []*pipeline          // whose frontier waits for its step
 	timer      Timer
 
+	inRounds  map[uint32][]*spreadStep // by the pipeline's id, until their rounds are over
 	unwritten unwrittenSteps
 
 	// reconcile looks at no pipeline unless one is due, or the pipelines, topics or tokens have changed.
@@ -327,7 +328,7 @@ func (p *pipeline) start() bool {
 			return false
 		}
 		progress := l.shard.Steps().Progress(into, p.ID())
-		if progress.InFlight > 0 {
+		if progress.InFlight > 0 || l.pipelines.inRounds[p.ID()] != nil {
 			return false
 		}
 		p.executor = eval.NewExecutor(&l.broker.env, p.Pipeline, progress)
@@ -395,10 +396,10 @@ func (p *pipeline) write() (done bool) {
 		p.fail("the output topic was deleted")
 		return true
 	case p.step != nil && !p.writeStep(at):
-		if p.state == stateWaiting && p.reason != problem.DiskFull.Message {
-			p.uncount()
-		}
+		p.uncountIfStuck()
 		return false
+	case p.step != nil: // a round has it
+		return true
 	}
 	if p.letters != nil {
 		return p.sendLetters(at)
@@ -421,6 +422,13 @@ func (p *pipeline) writeStep(at *engine.Partition) (done bool) {
 	if _, inFlight := l.shard.Steps().Count(at, p.ID()); inFlight >= stepsInFlightMax {
 		return false
 	}
+	if step.RecordsMs > 0 { // Followers take a later time than its frame's for a producer's, and would stamp before it.
+		l.broker.clock.passBeyond(step.RecordsMs - 1)
+	}
+	if l.isSpread(step) {
+		p.spread(at)
+		return true
+	}
 	c, err := l.batches.batchFor(aof.NoData, step.Size+batchOverheadMax)
 	switch {
 	case err == ErrStall:
@@ -435,22 +443,59 @@ func (p *pipeline) writeStep(at *engine.Partition) (done bool) {
 		p.fail("its rows and state do not fit in a batch: " + problem.From(err).Message)
 		return true
 	}
-	if step.RecordsMs > 0 { // Followers take a later time than its frame's for a producer's, and would stamp before it.
-		l.broker.clock.passBeyond(step.RecordsMs - 1)
-	}
-	if err := l.shard.Steps().Add(c.batch, at, &step.PipelineStep, step.Rows); err != nil {
+	if err := l.addStep(c, at, step); err != nil {
 		p.wait(err.Error()) // somebody else has moved it, or it is gone
 		return true
 	}
-	c.messages += len(step.Rows)
-	l.counters.MessagesPiped.Add(uint64(len(step.Rows)))
-	l.counters.MessagesAppended.Add(uint64(len(step.Rows)))
-	p.step = nil
-	if p.letters != nil {
-		p.letters.steps = step.Number + 1
-	}
-	p.state = stateRunning
-	p.reason = ""
-	p.notify()
+	p.onStepAdded()
 	return true
+}
+
+// addStep puts a step into a batch. The loop must own the partitions of all its rows.
+func (l *Loop) addStep(c *pendingBatch, into *engine.Partition, step *eval.Step) (err error) {
+	if step.Shares == nil {
+		if err = l.shard.Steps().Add(c.batch, into, &step.PipelineStep, step.Rows); err == nil {
+			l.countRows(c, len(step.Rows))
+		}
+		return err
+	}
+	err = l.shard.Steps().AddWithoutRows(c.batch, into, &step.PipelineStep, len(step.Rows))
+	for i := 0; err == nil && i < len(step.Shares); i++ {
+		l.addShare(c, step.Shares[i])
+	}
+	return err
+}
+
+func (l *Loop) countRows(c *pendingBatch, rows int) {
+	c.messages += rows
+	l.counters.MessagesPiped.Add(uint64(rows))
+	l.counters.MessagesAppended.Add(uint64(rows))
+}
+
+// onStepAdded lets the pipeline make its next step.
+func (p *pipeline) onStepAdded() {
+	if p.letters != nil {
+		p.letters.steps = p.step.Number + 1
+	}
+	p.step = nil
+	p.state, p.reason = stateRunning, ""
+	p.notify()
+}
+
+// writeLater tries again after a while to write the step or the dead letters.
+func (p *pipeline) writeLater(reason string) {
+	l := p.loop
+	p.state, p.reason = stateWaiting, reason
+	p.uncountIfStuck()
+	l.SetTimer(&p.timer, l.net.Now()+int64(deadLetterRetryAfter), func(int64) {
+		l.pipelines.ready = append(l.pipelines.ready, p)
+		l.net.WakeAt(l.net.Now())
+	})
+}
+
+// uncountIfStuck lets other pipelines make steps, unless this one's waits for what theirs would wait for too.
+func (p *pipeline) uncountIfStuck() {
+	if p.state == stateWaiting && p.reason != problem.DiskFull.Message {
+		p.uncount()
+	}
 }

@@ -1394,7 +1394,7 @@ paths:
                 query: {$ref: '#/components/schemas/Query'}
                 join: {$ref: '#/components/schemas/Join'}
                 into: {$ref: '#/components/schemas/Name'}
-                into_partition: {type: integer, format: int64, minimum: 0, default: 0}
+                into_partition: {type: integer, format: int64, minimum: 0, default: 0, description: 'gets all rows. With 0, rows for a compacted topic go to the partitions of their keys, unless `sql` has this option too'}
                 dead_letter_topic: {$ref: '#/components/schemas/Name', description: 'gets the late and skipped messages in its partition 0, and is created if necessary'}
       responses:
         '200': {description: Already exists, content: {application/json: {schema: {$ref: '#/components/schemas/PipelineMade'}}}}
@@ -1519,7 +1519,7 @@ paths:
                 query: {$ref: '#/components/schemas/Query'}
                 join: {$ref: '#/components/schemas/Join'}
                 into: {$ref: '#/components/schemas/Name'}
-                into_partition: {type: integer, format: int64, minimum: 0, default: 0}
+                into_partition: {type: integer, format: int64, minimum: 0, default: 0, description: 'gets all rows. With 0, rows for a compacted topic go to the partitions of their keys, unless `sql` has this option too'}
                 dead_letter_topic: {$ref: '#/components/schemas/Name', description: 'omitted: none from now on'}
                 open_windows: {enum: [keep, discard], default: keep, description: "`keep` rebuilds the open windows from the log if their meaning changes. Other windows, times or intervals need `discard`, which drops them and builds the new ones from the log"}
       responses:

@@ -23,7 +23,7 @@ var pipelineKind = stateKind{
 	repair:      repair{reserve: (*Salvager).reserveForPipelines, giveUp: nothingToGiveUp},
 }
 
-// Pipeline is a continuous query that writes its rows into one partition. It is immutable and may be used from any
+// Pipeline is a continuous query that writes its rows into one topic. It is immutable and may be used from any
 // goroutine; an update makes another Pipeline with the same id.
 //
 // The engine does not understand queries or rows. It keeps only what must be the same on every node: the list of

@@ -79,9 +79,9 @@ type PipelineCreator struct{ Token, Tenant string }
 // Topics are bound by id at creation, so a later topic with the same name is not used. The start offsets are fixed then
 // too, so a pipeline that has not taken a step yet starts at the same place on every node.
 type PipelineSpec struct {
-	Name   string // ValidName
-	Text   []byte // what it does, for those who run it
-	Into   record.Stream
+	Name   string          // ValidName
+	Text   []byte          // what it does, for those who run it
+	Into   record.Stream   // has its steps, and its rows unless those follow their keys
 	Inputs []PipelineInput // one, or two of a join
 
 	DeadLetters record.Stream // zero: none

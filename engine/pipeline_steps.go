@@ -52,9 +52,9 @@ type PipelineRead struct {
 
 // PipelineStep is one step of a pipeline.
 //
-// A step consumes one page from each of some input partitions. It produces rows, which are records of the output
-// partition, and a command that lists the pages. Both belong to the output partition, so they share a frame and one
-// shard applies them atomically; no checkpoint can have one without the other.
+// A step consumes one page from each of some input partitions. It produces rows, which are records of the output topic,
+// and a command that lists the pages, which belongs to the partition PipelineSpec.Into. They share a frame, so no log
+// has one without the other.
 //
 // Steps are numbered, and each page starts where the previous page of the same input partition ended. A step that does
 // not continue from the applied and in-flight state is rejected with errStale, so a second runner, or one that has lost
@@ -249,14 +249,46 @@ func (ss *Steps) Totals(p *Partition, pipeline uint32) PipelineProgress {
 }
 
 // Add adds a step and its rows to b, which must have space for both: see BytesMax. Rows' sizes must be within the
-// limits of package record. Nothing is kept of step and rows. Errors, with nothing added: ErrNoPipeline; errStale when
-// the step does not follow.
+// limits of package record. Nothing is kept of step and rows. After an error of Check, nothing was added.
 func (ss *Steps) Add(b *record.Batch, p *Partition, step *PipelineStep, rows []record.Record) error {
+	pipe, logged, err := ss.prepare(p, step, len(rows))
+	if err != nil {
+		return err
+	}
+	for i := range rows {
+		ss.AddRow(b, p, &rows[i])
+	}
+	ss.add(b, p, pipe, logged)
+	return nil
+}
+
+// AddWithoutRows is Add for a step whose rows go into the same frame by AddRow, perhaps on other shards.
+func (ss *Steps) AddWithoutRows(b *record.Batch, p *Partition, step *PipelineStep, rows int) error {
+	pipe, logged, err := ss.prepare(p, step, rows)
+	if err == nil {
+		ss.add(b, p, pipe, logged)
+	}
+	return err
+}
+
+// AddRow appends a row of a step to one of the shard's partitions.
+func (ss *Steps) AddRow(b *record.Batch, p *Partition, row *record.Record) {
 	ss.shard.mustOwnSealed(p)
-	pipe := ss.shard.engine.PipelineByID(step.Pipeline)
-	switch {
+	b.AppendRecord(p.stream, p.assigned, row)
+	p.assigned++
+}
+
+// Check returns why a step cannot be added: ErrNoPipeline, or errStale when it does not follow.
+func (ss *Steps) Check(p *Partition, step *PipelineStep) error {
+	_, _, err := ss.prepare(p, step, 0)
+	return err
+}
+
+func (ss *Steps) prepare(p *Partition, step *PipelineStep, rows int) (pipe *Pipeline, logged loggedStep, _ error) {
+	ss.shard.mustOwnSealed(p)
+	switch pipe = ss.shard.engine.PipelineByID(step.Pipeline); {
 	case pipe == nil:
-		return ErrNoPipeline
+		return nil, logged, ErrNoPipeline
 	case pipe.spec.Into != p.stream:
 		panic("bug: pipeline step writes to the wrong partition")
 	case !pipe.spec.reads(step.Pages) || len(step.Pages) > PipelinePagesMax:
@@ -264,21 +296,20 @@ func (ss *Steps) Add(b *record.Batch, p *Partition, step *PipelineStep, rows []r
 	}
 	st := ss.stateOf(p, step.Pipeline)
 	first := st.ahead(st.pending).JournalNext
-	logged := loggedStep{*step, uint32(len(rows)), Range{first, first + uint64(len(step.Records))}}
+	logged = loggedStep{*step, uint32(rows), Range{first, first + uint64(len(step.Records))}}
 	logged.Journaled = true
 	if !st.follows(&pipe.spec, st.pending, &logged) {
-		return errStale
+		return nil, logged, errStale
 	}
-	for i := range rows {
-		b.AppendRecord(p.stream, p.assigned, &rows[i])
-		p.assigned++
-	}
+	return pipe, logged, nil
+}
+
+func (ss *Steps) add(b *record.Batch, p *Partition, pipe *Pipeline, logged loggedStep) {
 	logged.writeJournaled(b, pipe)
-	logged.Records = nil
-	logged.Pages = slices.Clone(step.Pages)
+	logged.Records, logged.Pages = nil, slices.Clone(logged.Pages)
+	st := ss.stateOf(p, pipe.id)
 	st.pending = append(st.pending, logged)
-	ss.pipelines[step.Pipeline] = st
-	return nil
+	ss.pipelines[pipe.id] = st
 }
 
 // ahead returns the counts as they will be after some steps.

@@ -90,6 +90,7 @@ type definition struct {
 	headers     bool // it reads them
 	sql         bool
 	keysByValue bool // see query.Program.KeysByValue
+	pinned      bool // see Plan.namesPartition
 }
 
 // Failure is why a pipeline cannot go on, whoever runs it.
@@ -248,7 +249,7 @@ func (r *Executor) compile(revision uint32, text []byte) (d definition, _ error)
 	if d.windows = query.AsWindowed(d.op); d.windows != nil && len(p.Sources()) > 1 {
 		d.paced, _ = d.op.(query.Paced)
 	}
-	d.schemaBytes = d.op.SchemaBytes()
+	d.schemaBytes, d.pinned = d.op.SchemaBytes(), p.namesPartition()
 	d.flusher, _ = d.op.(query.Flusher)
 	return d, nil
 }

@@ -162,12 +162,12 @@ func (r *Executor) followWriters() {
 			c.piped = false
 		}
 		for _, p := range r.pipelines {
-			into, topic := p.Spec().Into, uint32(0)
+			topic := uint32(0)
 			if spec.Inputs[i].Pattern != nil {
-				topic = into.Topic
+				topic = p.Spec().Into.Topic
 			}
-			if c := s.find(topic, into.Partition); c != nil && c.stream == into && !HasLostTopic(e, p.Spec()) {
-				s.writers, c.piped = append(s.writers, chainWriter{p.ID(), p.Spec().Name, nil}), true
+			if !HasLostTopic(e, p.Spec()) && s.markPiped(e, topic, p.Spec()) {
+				s.writers = append(s.writers, chainWriter{p.ID(), p.Spec().Name, nil})
 			}
 		}
 	}

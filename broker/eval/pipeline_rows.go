@@ -123,5 +123,6 @@ func (r *Executor) addRows(s *Step) {
 			Headers: arena[row.headers:row.value:row.value], Value: arena[row.value:row.end:row.end],
 		}
 	}
+	s.Shares = r.shares(s.Rows)
 	s.Size = len(arena) + len(s.Rows)*record.RecordHeaderBytes + s.BytesMax()
 }

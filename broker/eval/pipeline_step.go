@@ -16,6 +16,8 @@ type Step struct {
 	engine.PipelineStep
 	Rows []record.Record
 	Size int // in a batch, at most, without the sections' headers
+
+	Shares []Share // of Rows; nil: all go to the pipeline's own partition
 }
 
 // draft is the step that is being made.

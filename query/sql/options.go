@@ -102,8 +102,10 @@ func (b *binder) pipeline(s *statementSyntax, st *Statement) {
 		"idle_timeout":      func(o option) { plan.TimeOptions.IdleTimeoutMs = new(eventTime(o, 1)) },
 		"max_ahead":         func(o option) { plan.TimeOptions.MaxAheadMs = new(eventTime(o, 0)) },
 		"dead_letter_topic": func(o option) { st.DeadLetterTopic = b.textOption(o) },
-		"into_partition":    func(o option) { st.IntoPartition = uint32(b.integer(o.value, o.text, math.MaxUint32)) },
 		"start":             func(o option) { b.start = b.choice(o, "earliest", "latest") },
+		"into_partition": func(o option) {
+			st.IntoPartition, st.NamesPartition = uint32(b.integer(o.value, o.text, math.MaxUint32)), true
+		},
 		"state_expiry": func(o option) {
 			b.expiryMs = b.durationMs(o.value, o.text, 1)
 			if b.allOvers == 0 {

@@ -34,6 +34,7 @@ type Statement struct {
 	Into            string
 	DeadLetterTopic string // "": none
 	IntoPartition   uint32
+	NamesPartition  bool // it has into_partition, which may be 0
 	Replace         bool // CREATE OR REPLACE
 	IfExists        bool // DROP PIPELINE IF EXISTS
 	DiscardWindows  bool // open_windows = 'discard'

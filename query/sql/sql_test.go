@@ -113,7 +113,7 @@ func TestPipelineStatements(t *testing.T) {
 		open_windows = 'discard') as SELECT count(*) FROM t GROUP BY TUMBLE(_time, '1 hour')`, `"2 seconds"`)
 	want := Statement{
 		Kind: CreatePipeline, Select: s.Select, Pipeline: "too-hot", Into: "alerts.eu", DeadLetterTopic: "dead",
-		IntoPartition: 2, Replace: true, DiscardWindows: true, PipelineAt: 27, IntoAt: 42,
+		IntoPartition: 2, NamesPartition: true, Replace: true, DiscardWindows: true, PipelineAt: 27, IntoAt: 42,
 	}
 	times := query.TimeOptions{IdleTimeoutMs: new(int64(60_000)), MaxAheadMs: new(int64(2000))}
 	if *s != want || s.Select.AllowedLatenessMs != 5000 || !reflect.DeepEqual(s.Select.TimeOptions, times) {

@@ -47,11 +47,15 @@ func (l *ledger) copiedOnce(topic string) func() error {
 		if err != nil {
 			return err
 		}
-		if err := l.delivered(counts, always); err != nil || len(counts) == l.length() {
-			return err
-		}
-		return fmt.Errorf("it has %d messages, and %s has %d", len(counts), l.topic, l.length())
+		return l.deliveredOnce(counts)
 	}
+}
+
+func (l *ledger) deliveredOnce(counts map[*message]int) error {
+	if err := l.delivered(counts, always); err != nil || len(counts) == l.length() {
+		return err
+	}
+	return fmt.Errorf("it has %d messages, and %s has %d", len(counts), l.topic, l.length())
 }
 
 func (l *ledger) length() (n int) {

@@ -56,7 +56,7 @@ var (
 var streamProcessing = theme{
 	name: "pipelines", nodes: []int{1, 1, 3},
 	subject: "windows outer-join devices meters rankings",
-	work:    "windows outer-join devices meters rankings",
+	work:    "windows outer-join devices meters rankings keyed-rows",
 	faults: "kill power blackout stop transfer isolate clock full-disk slow-disk checkpoint restore overflow " +
 		"crowded-pipelines",
 }
@@ -99,7 +99,7 @@ var themes = []theme{
 	{
 		name: "queues and runners", nodes: []int{1, 1, 1, 3},
 		subject: "workers leases errands chores chores push",
-		work:    "workers leases chores pipeline schedule link-push link-pull compressed",
+		work:    "workers leases chores pipeline keyed-rows schedule link-push link-pull compressed",
 		faults:  "kill power stop reset transfer isolate checkpoint client-kill",
 	},
 	{

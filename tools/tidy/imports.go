@@ -134,7 +134,7 @@ var arrows = map[string][]string{
 	"broker/eval": {
 		"broker/problem", "engine", "netpoll", "internal/budget", "internal/headerjson", "internal/codec",
 		"internal/jsonscan", "internal/metrics", "internal/record", "internal/rowtext", "query", "query/schema",
-		"query/sql", "internal/recordbatch",
+		"query/sql", "internal/recordbatch", "internal/binarypage",
 	},
 	"query": {
 		"internal/codec", "internal/jsonscan", "internal/strictjson", "internal/textfile", "internal/typo",
