@@ -55,6 +55,7 @@ type args struct {
 	start                       startPosition
 	codec                       coding.Codec
 	b64, raw, watch, hasTicket  bool
+	synced                      bool // an event stream says when it has caught up
 	offset, sinceMs, generation uint64
 	history                     broker.History // of offset
 	limit, maxBytes             int

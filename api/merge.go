@@ -32,6 +32,9 @@ func consumeTopic(l *loop, x *exchange) (reply, error) {
 	if streams && a.hasAny(pWait, pMaxBytes) {
 		return reply{}, errPagesOnly
 	}
+	if a.synced && source.Form != page.Events {
+		return reply{}, wire.ErrBadParameter.With("synced is only for %s", wire.EventsType)
+	}
 	resumes := streams && len(x.req.LastEventID) > 0
 	if resumes {
 		a.set.add(pCursor)

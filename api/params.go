@@ -72,6 +72,7 @@ const (
 	pAnyKey
 	pPattern
 	pUntil
+	pSynced
 	pCompress
 
 	pCAS
@@ -195,6 +196,7 @@ var paramTable = [paramCount]struct {
 	pAnyKey:    {"any_key", asAnyKey()},
 	pPattern:   {"pattern", asText(1, engine.NameBytesMax, func(a *args, v []byte) { a.pattern = v })},
 	pUntil:     {"until", asWord("end", nil)},
+	pSynced:    {"synced", asBool(func(a *args, on bool) { a.synced = on })},
 	pCompress:  {"compress", asCodec()},
 
 	// Of keys and values.

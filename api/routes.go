@@ -59,7 +59,7 @@ func dataRoutes() []route {
 		hot("GET /broker/consume/{topic}/{group}/{partition}", consume, read, localOrConfirmed,
 			consumeParams.with(pHistory, pStreamMs), optionalGroup),
 		hot("GET /broker/consume/{topic}/{group}", consumeTopic, read, localOrConfirmed,
-			consumeParams.with(pCursor), optionalGroup),
+			consumeParams.with(pCursor, pSynced), optionalGroup),
 		hot("GET /broker/consume", consumePattern, read, coordinated, patternParams),
 		hot("POST /broker/commit", commitOffset, read, leader, accepts(pTimeout, pLinger), pipelined, namesInBody),
 		hot("POST /broker/atomic", writeAtomic, anybody, leader, accepts(pIdem), anyToken, gzipped, namesInBody),

@@ -21,11 +21,14 @@ type topicSubscriber struct {
 	subscriptions []*broker.Subscription // unless it watches keys
 	due           []uint32               // partitions that may have messages, in the order of their turns
 	isDue         []bool                 // for each partition that it follows
+	owesSynced    bool                   // the client wants to know when it first has all messages
 }
+
+var syncedEvent = []byte("event: synced\ndata: {}\n\n")
 
 // followTopic starts a stream at m's positions.
 func (l *loop) followTopic(x *exchange, m *merge, pg *page.Page) reply {
-	sub := &topicSubscriber{group: string(x.args.group), cursor: m.cursor()}
+	sub := &topicSubscriber{group: string(x.args.group), cursor: m.cursor(), owesSynced: x.args.synced}
 	id := func(b []byte) []byte { return sub.cursor.AppendEventID(b) }
 	sub.prepare(x, pg, id, append(m.resets, m.skipped(l, func(i int) uint64 { return m.positions[i].first })...))
 	for i, p := range m.positions {
@@ -47,6 +50,10 @@ func (sub *topicSubscriber) more(l *loop, s *eventStream) {
 		case len(sub.isDue) < int(t.Partitions()):
 			sub.watchNext(l, t)
 		case !sub.findDue(l, t):
+			if sub.owesSynced {
+				sub.owesSynced = false
+				s.write(syncedEvent)
+			}
 			sub.caughtUp()
 			return
 		default:

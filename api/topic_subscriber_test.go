@@ -52,6 +52,31 @@ func TestTopicStreamResumesAfterEveryEvent(t *testing.T) {
 	})
 }
 
+func TestTopicStreamSaysOnceThatItIsSynced(t *testing.T) {
+	eachLoops(t, func(t *testing.T, f *fixture) {
+		f.create(3)
+		synced := func(s *live) {
+			t.Helper()
+			if e, err := s.next(); err != nil || e.name != "synced" {
+				t.Fatalf("%+v %v", e, err)
+			}
+		}
+		synced(f.follow(wholeTopic+"synced=true", wire.EventsType))
+		all := []string{"a", strings.Repeat("b", ownChunkBytesMax), "c"}
+		for i, value := range all {
+			f.putTimed(i, i+1, value)
+		}
+		f.log.Set(func(m *memLog) { m.Cold = true })
+		s := f.follow(wholeTopic+"synced=true", wire.EventsType)
+		s.values(all...)
+		synced(s)
+		for _, value := range []string{"d", "e"} {
+			f.putTimed(1, 9, value)
+			s.values(value)
+		}
+	})
+}
+
 func TestTopicStreamOutlastsChangesOfTheTopic(t *testing.T) {
 	eachLoops(t, func(t *testing.T, f *fixture) {
 		f.create(2)

@@ -317,6 +317,7 @@ paths:
         - $ref: '#/components/parameters/filter_key_prefix'
         - $ref: '#/components/parameters/filter_header'
         - $ref: '#/components/parameters/until'
+        - {name: synced, in: query, description: 'only for an event stream: send the event `synced` once, when the stream has first come to the end of every partition', schema: {type: boolean}}
         - $ref: '#/components/parameters/compress'
         - $ref: '#/components/parameters/compress_header'
         - $ref: '#/components/parameters/wait_ms'

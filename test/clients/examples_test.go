@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chromedp/chromedp"
 
@@ -106,6 +107,33 @@ func TestInABrowser(t *testing.T) {
 		}
 		testkit.Must(t, agent.input.Close())
 		b.await(t, `document.querySelector("p").ariaBusy`, "false")
+	})
+
+	t.Run("the dashboard loads a table and follows it", func(t *testing.T) {
+		s := restorable{t: t, topic: "customer_totals"}
+		s.Server, s.env = serve(t)
+		s.post("/broker/topics", `{"name":"customer_totals","compact":true}`)
+		put := func(key string, n int) { s.produceKeyed(key, fmt.Sprintf(`{"orders":%d,"cents":%d}`, n, 100*n)) }
+		shows := func(want string) {
+			t.Helper()
+			b.await(t, `[...document.querySelectorAll("[aria-busy=false] tbody tr")].map((row) => row.innerText)
+				.sort().join().replaceAll("\t", " ")`, want)
+		}
+		put("ann", 1)
+		put("bob", 1)
+		put("ann", 2)
+		b.open(t, start(t, s.env, "node", "dashboard.mjs").await("open", 1)[0])
+		shows("ann 2 200,bob 1 100")
+		s.produceKeyed("bob&null=1", "")
+		put("eve", 1)
+		shows("ann 2 200,eve 1 100")
+
+		// The page sleeps for two hours, and has a row whose tombstone is gone.
+		b.await(t, `document.querySelector("tbody").insertRow().insertCell().textContent = "gone"`, "gone")
+		b.await(t, `((now) => (Date.now = () => now() + 2 * 3600e3, "slept"))(Date.now)`, "slept")
+		s.Pass(2 * time.Hour)
+		put("eve", 2)
+		shows("ann 2 200,eve 2 200")
 	})
 
 	t.Run("the client works from another origin", func(t *testing.T) {

@@ -46,6 +46,11 @@ export interface FollowOptions extends Abortable, ResetOptions {
    * `retryForMs`.
    */
   getTicket?: GetTicket;
+  /**
+   * Is called, and awaited, when the loop has had all that is stored, and again after each new connection. A ticket's
+   * URL needs `synced=true` for that.
+   */
+  onSynced?: () => unknown;
 }
 
 export interface PutOptions extends CallOptions {
@@ -192,7 +197,7 @@ export class Client {
    */
   async *follow(topic: string, options: FollowOptions = {}): AsyncGenerator<StoredRecord & { cursor: string }, void> {
     const { start = "earliest", key, keyPrefix, header, signal } = options;
-    const query = { offset: start, key, key_prefix: keyPrefix, header };
+    const query = { offset: start, key, key_prefix: keyPrefix, header, synced: options.onSynced && "true" };
     const path = ["broker", "consume", topic, "follow"];
     const goesOn = options.onReset ? ["restored", "repaired"] : ["restored", "repaired", "recreated"];
     type Event = wire.WireRecord & WireResets & { reason?: string };
@@ -202,6 +207,10 @@ export class Client {
     }
     const events = this.#transport.events<Event>(path, query, options.cursor, signal, tickets);
     for await (const { name, data, cursor } of events) {
+      if (name === "synced") {
+        await options.onSynced?.();
+        continue;
+      }
       if (name !== "reset") {
         yield Object.assign(wire.toRecord(topic, data, /\.(.*)/.exec(cursor)?.[1]), { cursor });
         continue;
