@@ -56,6 +56,21 @@ func TestSQLQuery(t *testing.T) {
 	p.mustBeClean()
 }
 
+func TestCurrentRowsOfACompactedTopic(t *testing.T) {
+	p, s := newTab(t), server(t)
+	post(t, s, "/broker/topics", `{"name":"devices","partitions":1,"compact":true}`)
+	post(t, s, "/broker/topics/devices/produce?key=pump", `{"state":"off"}`)
+	post(t, s, "/broker/topics/devices/produce?key=fan", `{"state":"off"}`)
+	post(t, s, "/broker/topics/devices/produce?key=pump", `{"state":"on"}`)
+	post(t, s, "/broker/topics/devices/produce?key=fan&null=1", "")
+	p.open(s.Addr, "dev", "#/topics/devices")
+	p.sees("Current rows")
+	p.press("Current rows")
+	p.column("Rows", 1, "pump")
+	p.column("Rows", 3, "on")
+	p.mustBeClean()
+}
+
 // downloadCSV returns the file, which must have that name.
 func (p *tab) downloadCSV(name string) string {
 	p.Helper()

@@ -15,7 +15,7 @@ const shownBytes = 8 << 20; // of rows; a download has them all
 const beginsAsQuery = /^([\s(]|--[^\r\n]*[\r\n]|\/\*[^*]*[^*/]\*\/)*(select|with)\b/i;
 let draft = null; // {topic, text} that the user wrote, kept while other views are shown
 
-export async function show({ main, args, signal, say }) {
+export async function show({ main, args, params, signal, say }) {
   const editor = h('textarea', { rows: 8, spellcheck: 'false', autocapitalize: 'off' });
   const runner = new Runner(editor, signal, say);
   const page = h('form', { class: 'panel', 'aria-label': 'SQL' },
@@ -39,6 +39,12 @@ export async function show({ main, args, signal, say }) {
     draft = { topic, text: editor.value };
     editor.ariaInvalid = null;
   });
+  if (args[1] && params.rows === 'current') {
+    useTopic(topic);
+    editor.value = `SELECT _key, _time, *\nFROM "${topic.replaceAll('"', '""')}"\nLIMIT 1000`;
+    await runner.run();
+    return;
+  }
   if (draft && draft.topic === topic) {
     editor.value = draft.text;
     return;

@@ -29,9 +29,10 @@ export async function showTopic({ main, signal, say }, name) {
   };
   const setting = (title, words, action) => h('div', { class: 'setting' }, h('div', {}, h('h3', {}, title), words), action);
   const local = setting('On disk', told.local, button('Change what stays on disk', change(changeLocal)));
-  local.hidden = true;
+  const rows = linkButton('Current rows', address`#/sql/${name}?rows=current`);
+  local.hidden = rows.hidden = true;
   main.append(crumb('Topics', '#/topics'),
-    head(name, linkButton('Messages', address`#/messages/${name}`), linkButton('SQL', address`#/sql/${name}`),
+    head(name, rows, linkButton('Messages', address`#/messages/${name}`), linkButton('SQL', address`#/sql/${name}`),
       linkButton('Query', address`#/queries/${name}`), linkButton('Produce', address`#/produce/${name}`)),
     notice.node, closed, tileRow(tiles),
     panel('Settings', h('div', {},
@@ -49,6 +50,7 @@ export async function showTopic({ main, signal, say }, name) {
     const list = topic.partition_list;
     useTopic(name);
     closed.hidden = !topic.closed;
+    rows.hidden = !topic.compact;
     text(closed, topic.closed ? `This topic is closed, because it ${topic.closed}.` : '');
     tiles.messages.set(count(sum(list, (p) => p.messages)), `in ${plural(list.length, 'partition')}`);
     const size = sum(list, (p) => p.bytes), evicted = sum(list, (p) => p.evicted_bytes ?? 0);
