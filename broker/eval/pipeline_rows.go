@@ -124,5 +124,6 @@ func (r *Executor) addRows(s *Step) {
 			Everywhere: row.tombstone && r.needsKeys,
 		}
 	}
+	s.Shares = r.shares(s.Rows)
 	s.Size = len(arena) + len(s.Rows)*record.RecordHeaderBytes + s.BytesMax()
 }
