@@ -10,6 +10,7 @@
 //	dedupe    the memory for ten million ids in a server of 1 GiB, and the seconds until it reads again after kill -9
 //	lookups   the processor time of a query by key among ten million in 2 GiB, and the memory of ten pipelines on them
 //	quiet     how long after a window's end its row comes, if no message follows
+//	totals    how long until a live table shows a change, and how many rows it gets for 100,000 messages a second
 //	idle      the server's share of a core with a thousand idle pipelines
 //	topics    the server's processor time for a message, over ten thousand topics and in one
 //
@@ -41,6 +42,7 @@ var parts = []part{
 	{"dedupe", (*config).duplicates},
 	{"lookups", (*config).lookups},
 	{"quiet", (*config).quiet},
+	{"totals", (*config).totals},
 	{"idle", (*config).idle},
 	{"topics", (*config).topics},
 }
@@ -108,7 +110,7 @@ func choose(names []string) (chosen []part, _ error) {
 	for _, name := range names {
 		i := slices.IndexFunc(parts, func(p part) bool { return p.name == name })
 		if i < 0 {
-			return nil, fmt.Errorf("%q is none of crash, failover, save, dedupe, lookups, quiet, idle and topics", name)
+			return nil, fmt.Errorf("there is no part %q; go doc ./bench/pipelines lists them", name)
 		}
 		chosen = append(chosen, parts[i])
 	}
