@@ -100,7 +100,7 @@ async function compact({ topic, compact: on }) {
   const submit = () => post(address`/broker/topics/${topic}/compaction`, { compact: !on });
   const done = await (on
     ? form({ title: `Stop compacting ${topic}`, action: 'Stop', content: [], submit, cost: () => ({ says: ['What was removed does not come back. Retention applies again, and may delete the only message of a key.'] }) })
-    : confirm({ title: 'Compact this topic?', name: topic, action: 'Compact the topic', submit, text: 'All but the newest message of each key will be permanently deleted. New messages need a key, and the topic can never have queues or feed a pipeline.' }));
+    : confirm({ title: 'Compact this topic?', name: topic, action: 'Compact the topic', submit, text: 'All but the newest message of each key will be permanently deleted. New messages need a key, and the topic can never have queues, or feed a pipeline with windows or aggregates.' }));
   return done && `${topic} is ${on ? 'no longer' : 'now'} compacted.`;
 }
 
