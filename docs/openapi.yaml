@@ -317,6 +317,7 @@ paths:
         - $ref: '#/components/parameters/filter_key_prefix'
         - $ref: '#/components/parameters/filter_header'
         - $ref: '#/components/parameters/until'
+        - {name: synced, in: query, description: 'only for an event stream: send the event `synced` once, when the stream has first come to the end of every partition', schema: {type: boolean}}
         - $ref: '#/components/parameters/compress'
         - $ref: '#/components/parameters/compress_header'
         - $ref: '#/components/parameters/wait_ms'
@@ -1394,7 +1395,7 @@ paths:
                 query: {$ref: '#/components/schemas/Query'}
                 join: {$ref: '#/components/schemas/Join'}
                 into: {$ref: '#/components/schemas/Name'}
-                into_partition: {type: integer, format: int64, minimum: 0, default: 0}
+                into_partition: {type: integer, format: int64, minimum: 0, default: 0, description: 'gets all rows. With 0, rows for a compacted topic go to the partitions of their keys, unless `sql` has this option too'}
                 dead_letter_topic: {$ref: '#/components/schemas/Name', description: 'gets the late and skipped messages in its partition 0, and is created if necessary'}
       responses:
         '200': {description: Already exists, content: {application/json: {schema: {$ref: '#/components/schemas/PipelineMade'}}}}
@@ -1467,9 +1468,9 @@ paths:
                           properties:
                             topic: {type: string}
                             rows: {type: integer, format: int64}
-                            memory_bytes: {type: integer, format: int64, description: "part of the pipeline's"}
+                            memory_bytes: {type: integer, format: int64, description: 'of the index of its keys, which all who use the table share'}
                             keyless: {type: integer, format: int64, description: 'messages that were ignored because they have no key, since the table was last loaded'}
-                            skipped: {type: integer, format: int64, description: "messages that do not decode, since then; each removes its key's row"}
+                            skipped: {type: integer, format: int64, description: "lookups that found a message which does not decode, and so no row"}
                             first_skipped: {$ref: '#/components/schemas/FirstSkipped'}
                       positions:
                         type: array
@@ -1519,7 +1520,7 @@ paths:
                 query: {$ref: '#/components/schemas/Query'}
                 join: {$ref: '#/components/schemas/Join'}
                 into: {$ref: '#/components/schemas/Name'}
-                into_partition: {type: integer, format: int64, minimum: 0, default: 0}
+                into_partition: {type: integer, format: int64, minimum: 0, default: 0, description: 'gets all rows. With 0, rows for a compacted topic go to the partitions of their keys, unless `sql` has this option too'}
                 dead_letter_topic: {$ref: '#/components/schemas/Name', description: 'omitted: none from now on'}
                 open_windows: {enum: [keep, discard], default: keep, description: "`keep` rebuilds the open windows from the log if their meaning changes. Other windows, times or intervals need `discard`, which drops them and builds the new ones from the log"}
       responses:
@@ -2545,7 +2546,8 @@ paths:
       summary: Turn a topic's compaction on or off, or change it
       description: |
         `/docs/api` explains compacted topics. Omitted fields keep their values. Turning it off resets them, and brings no message
-        back. A topic that has queue groups, takes dead letters or is a pipeline's input gets 409 `compaction_conflict`.
+        back. A topic that has queue groups, takes dead letters or has a pipeline that would need retractions gets 409
+        `compaction_conflict`.
 
         Turning it on moves nothing, so a key that is in several partitions keeps a message in each. Each node removes messages
         on its own, so nodes may have different holes between offsets.
@@ -2564,7 +2566,7 @@ paths:
                 tombstone_ms: {type: integer, format: int64, minimum: 0, default: 86400000, description: a tombstone stays readable at least this long}
                 min_lag_ms: {type: integer, format: int64, minimum: 0, default: 0, description: no younger message is removed}
                 max_lag_ms: {type: integer, format: int64, minimum: 0, default: 0, description: 'replaced messages are removed after about this long, however few they are; 0: no limit'}
-                dirty_ratio: {type: number, minimum: 0, maximum: 1, default: 0.5, description: the share of a partition that must be new before it is cleaned}
+                dirty_ratio: {type: number, minimum: 0, maximum: 1, default: 0.5, description: the share of the topic that must be new before it is cleaned}
                 retention: {type: boolean, description: 'retention applies as well. Default: whether the topic has limits of its own'}
       responses:
         '200':
@@ -4588,6 +4590,7 @@ components:
         from_ts_ms: {type: integer, format: int64, minimum: 0, description: 'only messages with at least this ts_ms. A pipeline starts each partition at the first such message, or else at its end, and reads all that follow'}
         to_ts_ms: {type: integer, format: int64, minimum: 0, description: 'only messages with a lower ts_ms; not in pipelines'}
         allowed_lateness_ms: {type: integer, format: int64, minimum: 0, description: 'stop looking for messages that were stored more than this after `to_ts_ms`. By default none is missed; see `/docs/reference-queries`'}
+        changes: {type: boolean, default: false, description: 'read all messages of a compacted topic, and not only the newest of each key; not in pipelines'}
         start: {enum: [earliest, latest], default: earliest, description: 'only in pipelines: where to start in the partitions that exist. Not with offsets, `group` or `from_ts_ms`'}
         partition: {type: integer, format: int64, minimum: -1, description: 'omitted or -1: all'}
         group: {$ref: '#/components/schemas/GroupName', description: start at this group's committed offsets}

@@ -8,6 +8,7 @@
 //	failover  the same when a cluster's leader is killed
 //	save      the longest produce while such a state is saved, and for as long without a save
 //	dedupe    the memory for ten million ids in a server of 1 GiB, and the seconds until it reads again after kill -9
+//	lookups   the processor time of a query by key among ten million in 2 GiB, and the memory of ten pipelines on them
 //	quiet     how long after a window's end its row comes, if no message follows
 //	totals    how long until a live table shows a change, and how many rows it gets for 100,000 messages a second
 //	idle      the server's share of a core with a thousand idle pipelines
@@ -39,6 +40,7 @@ var parts = []part{
 	{"failover", func(c *config) error { return c.eachLargeState(3, c.resume) }},
 	{"save", func(c *config) error { return c.eachLargeState(1, c.save) }},
 	{"dedupe", (*config).duplicates},
+	{"lookups", (*config).lookups},
 	{"quiet", (*config).quiet},
 	{"totals", (*config).totals},
 	{"idle", (*config).idle},
@@ -108,7 +110,7 @@ func choose(names []string) (chosen []part, _ error) {
 	for _, name := range names {
 		i := slices.IndexFunc(parts, func(p part) bool { return p.name == name })
 		if i < 0 {
-			return nil, fmt.Errorf("%q is none of crash, failover, save, dedupe, quiet, totals, idle and topics", name)
+			return nil, fmt.Errorf("there is no part %q; go doc ./bench/pipelines lists them", name)
 		}
 		chosen = append(chosen, parts[i])
 	}

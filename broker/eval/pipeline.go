@@ -88,11 +88,13 @@ type definition struct {
 	times       query.TimeOptions
 	schemaBytes int
 	remembers   bool
+	keepsKeys   bool // see Plan.KeepsKeys
 	grouped     bool // it has windows
 	over        bool // it has a function with OVER
 	headers     bool // it reads them
 	sql         bool
 	keysByValue bool // see query.Program.KeysByValue
+	pinned      bool // see Plan.namesPartition
 }
 
 // mapsMessages reports whether each row is made of the message at hand alone.
@@ -139,6 +141,7 @@ func (r *Executor) Spec() *engine.PipelineSpec { return r.pipe.Spec() }
 
 // Close returns the executor's memory to the budgets.
 func (r *Executor) Close() {
+	r.closeTables()
 	r.claim.resize(0)
 	r.buffers.resize(0)
 }
@@ -241,6 +244,7 @@ func (r *Executor) compile(revision uint32, text []byte) (d definition, _ error)
 	if d.op, d.tables, err = p.operatorWithTables(r.schema); err != nil {
 		return d, failPipe("it no longer compiles: %v", err)
 	}
+	d.keepsKeys = p.KeepsKeys()
 	switch {
 	case p.statement != nil:
 		d.times, d.sql = p.statement.Select.TimeOptions, true
@@ -255,7 +259,7 @@ func (r *Executor) compile(revision uint32, text []byte) (d definition, _ error)
 	if d.windows = query.AsWindowed(d.op); d.windows != nil && len(p.Sources()) > 1 {
 		d.paced, _ = d.op.(query.Paced)
 	}
-	d.schemaBytes = d.op.SchemaBytes()
+	d.schemaBytes, d.pinned = d.op.SchemaBytes(), p.namesPartition()
 	d.flusher, _ = d.op.(query.Flusher)
 	d.updater = query.AsUpdater(d.op)
 	return d, nil
@@ -263,7 +267,7 @@ func (r *Executor) compile(revision uint32, text []byte) (d definition, _ error)
 
 // use makes d the definition that runs.
 func (r *Executor) use(d definition) {
-	keepTables(d.tables, r.tables)
+	r.closeTables()
 	r.definition, r.goal = d, nil
 	r.watch.Follow(d.op)
 	if d.flusher != nil {

@@ -16,6 +16,8 @@ type Step struct {
 	engine.PipelineStep
 	Rows []record.Record
 	Size int // in a batch, at most, without the sections' headers
+
+	Shares []Share // of Rows; nil: all go to the pipeline's own partition
 }
 
 // draft is the step that is being made.
@@ -254,6 +256,7 @@ func (r *Executor) push(c *pipeCursor, action journalAction) (late, skipped bool
 	r.rowBytesLeft, r.unwritable = pipeMessageRows, nil
 	r.pushing = c
 	rows, arena := len(r.rows), len(r.arena)
+	emitted := r.emitted
 	switch action {
 	case actionSkip:
 		r.pushing = nil
@@ -271,6 +274,9 @@ func (r *Executor) push(c *pipeCursor, action journalAction) (late, skipped bool
 	late, why := r.op.Dropped()
 	if why = cmp.Or(why, r.unwritable); why != nil && r.windows == nil { // a part of its rows would look like all
 		r.rows, r.arena = r.rows[:rows], r.arena[:arena]
+	}
+	if err == nil && (why != nil || r.emitted == emitted) && !r.pending() {
+		err = r.deleteStaleRow(c)
 	}
 	if late {
 		r.addLetter(c, "late")
@@ -336,7 +342,7 @@ func (r *Executor) takePages() (pages []engine.PipelinePage, lost uint64) {
 		pages = append(pages, engine.PipelinePage{
 			Source: c.source, Topic: c.topic, Partition: c.stream.Partition, From: c.from, To: c.read,
 		})
-		lost += c.read - c.from - c.taken
+		lost += min(c.read-c.from-c.taken, r.lostAmong(c, c.from, c.read))
 		c.from, c.taken = c.read, 0
 		c.slot = 0
 	}

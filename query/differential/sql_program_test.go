@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"ayder/query"
+	"ayder/query/querytest"
 	"ayder/query/sql"
 )
 
@@ -39,9 +40,8 @@ func (d *dataset) compile(text string, params []json.RawMessage) (*program, erro
 	}
 	p.tables = p.NewTables()
 	for i, table := range p.tables {
-		for m := range messages(d.messagesOf(&p.plan.Tables()[len(p.streams)+i].Source)) {
-			table.Put(m)
-		}
+		rows := messages(d.messagesOf(&p.plan.Tables()[len(p.streams)+i].Source))
+		table.Open(querytest.NewTable(nil, query.JSONFormat(), rows), 0)
 	}
 	return p, nil
 }

@@ -134,13 +134,14 @@ var arrows = map[string][]string{
 	"broker/eval": {
 		"broker/problem", "engine", "netpoll", "internal/budget", "internal/headerjson", "internal/codec",
 		"internal/jsonscan", "internal/metrics", "internal/record", "internal/rowtext", "query", "query/schema",
-		"query/sql", "internal/recordbatch",
+		"query/sql", "internal/recordbatch", "internal/binarypage",
 	},
 	"query": {
 		"internal/codec", "internal/jsonscan", "internal/strictjson", "internal/textfile", "internal/typo",
 		"internal/portablemath", "internal/zones",
 	},
 	"query/schema":         {"query", "internal/jsonscan", "internal/textfile"},
+	"query/querytest":      {"query"},
 	"query/sql":            {"query", "internal/typo"},
 	"broker/internal/cron": {"internal/units"},
 	"broker/problem":       {},
