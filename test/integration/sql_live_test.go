@@ -34,4 +34,8 @@ func TestAPipelineUpdatesATable(t *testing.T) {
 		`"ok":true`)
 	p.awaitRows("SELECT t.n FROM asked a JOIN TABLE pairs t ON t._key.customer_id = a.id AND t._key.total = 4",
 		`{"n":1}`)
+
+	p.put("orders", `{"customer_id":"17","total":9}`)
+	p.awaitRows("SELECT spent FROM customer_totals ORDER BY spent", `{"spent":6.5},{"spent":9}`)
+	p.sql("CREATE PIPELINE sums INTO sums AS SELECT sum(spent) FROM customer_totals", "retractions")
 }
