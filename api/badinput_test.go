@@ -356,7 +356,7 @@ var badValues = map[string][]string{
 	"totals":          {"", "2", "yes"},
 	"local":           {"", "2", "yes"},
 	"partial":         {"", "2", "yes"},
-	"synced":           {"", "2", "yes"},
+	"synced":          {"", "2", "yes"},
 	"watch":           {"", "2", "yes"},
 	"token":           {"", strings.Repeat("t", 129)},
 	"cursor":          {""},
