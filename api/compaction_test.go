@@ -5,7 +5,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
+	"ayder/api/wire"
 	"ayder/broker"
 )
 
@@ -197,4 +199,33 @@ func TestAPipelineWritesOnlyRowsWithKeysToACompactedTopic(t *testing.T) {
 	if m := f.caughtUp("p"); m["rows"] != 2.0 || m["skipped"] != 1.0 || !strings.Contains(fmt.Sprint(m), "has no key") {
 		t.Error(m)
 	}
+}
+
+// A reader that keeps the last message of each key must end with the rows that a query has.
+func TestACompactedTopicIsMergedAsItWasStored(t *testing.T) {
+	f := newFixture(t, "auto", stopClock)
+	const last = streamPartsMax
+	f.create(last + 1)
+	f.expect(200, "POST", compactT, compactOn)
+	put := func(partition, timeMs int, value string) {
+		path := fmt.Sprintf("/broker/topics/t/produce?key=k&partition=%d&ts_ms=%d", partition, timeMs)
+		if value == "" {
+			path += "&null=1"
+		}
+		f.expect(200, "POST", path, value)
+	}
+	want := []string{"a"}
+	put(last, 9, "a")
+	for n := range last {
+		f.advance(time.Millisecond)
+		want = append(want, fmt.Sprint(n))
+		put(n, 8, want[n+1])
+	}
+	f.advance(time.Millisecond)
+	put(0, 1, "")
+	put(1, 2, "b")
+	want = append(want, "b", "")
+
+	f.wantTopic("limit=100", strings.Join(want, ""))
+	f.follow(wholeTopic, wire.EventsType).values(want...)
 }

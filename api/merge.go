@@ -9,6 +9,7 @@ import (
 	"ayder/broker"
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/internal/record"
 )
 
 // merge is the state that a request for several partitions of a topic keeps across reruns. It runs on its connection's
@@ -235,6 +236,7 @@ func (m *merge) answer(l *loop, x *exchange, pg *page.Page) (reply, error) {
 		return l.longPolls.begin(x, cursor{stream: broker.Catalogue}), nil
 	}
 	r := &topicRead{Merge: page.Merge{Page: *pg, Broker: l.server.broker}, of: m}
+	r.AsStored = l.engine.Compacted(record.Stream{Topic: m.topic})
 	r.Parts = make([]page.Part, 0, len(m.positions))
 	for _, p := range m.positions {
 		r.Parts = append(r.Parts, page.Part{Stream: p.stream, First: p.first, End: p.end})

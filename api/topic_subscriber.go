@@ -150,9 +150,12 @@ func (sub *topicSubscriber) moveTo(l *loop, p *engine.Partition, offset uint64) 
 }
 
 // takeDue returns the partitions for the next chunk. A search by time takes them all, because the first id ends it.
+// So does a compacted topic, where a partition that waited for its turn might bring a key's older message.
 func (sub *topicSubscriber) takeDue(l *loop, t *engine.Topic) (parts []page.Part, err error) {
 	most := streamPartsMax
-	if t.Partitions() > streamPartsMax && l.engine.Manifest(t.ID()).HasEvicted() {
+	if t.Compacted() {
+		most = engine.TopicPartitionsMax
+	} else if t.Partitions() > streamPartsMax && l.engine.Manifest(t.ID()).HasEvicted() {
 		most = evictedPartsMax
 	}
 	for len(sub.due) > 0 && (len(parts) < most || sub.since != 0) {
@@ -179,6 +182,7 @@ func (sub *topicSubscriber) render(l *loop, parts []page.Part) {
 		Source: sub.Source, Since: sub.since, Limit: sub.limit(consumeLimitMax), Bytes: streamChunkBytes,
 		Limiter: s.conn.memory.beginChunk(), Out: l.body,
 	}}
+	mp.AsStored = l.engine.Compacted(record.Stream{Topic: sub.cursor.Topic})
 	if !warm {
 		err := mp.read(l.broker.Reader(), false)
 		l.body = mp.Page.Out

@@ -290,7 +290,7 @@ paths:
       tags: [messages]
       summary: Read all partitions with one cursor, as a page or a stream
       description: |
-        Partitions are merged by `ts_ms`. Each keeps its own order even if its times do not increase, so a later page may have
+        Partitions are merged by `ts_ms`, or in a compacted topic by the time of storing. Each keeps its own order even if its times do not increase, so a later page may have
         older messages. This call does not join the group or commit.
 
         A cursor is valid on every node, after restarts, and after partitions are added. 410 `cursor_gone` means that it belongs
@@ -299,7 +299,7 @@ paths:
 
         `Accept` selects a stream as it does for one partition, with the same endings, heartbeats and `reset` events. Each event's
         `id` is the cursor after it; NDJSON lines have none. A stream notices new partitions within a second.
-        It merges up to 64 partitions by time; if more have unread messages, they take turns.
+        It merges up to 64 partitions by time; if more have unread messages, they take turns, unless the topic is compacted.
         A cursor takes a few bytes per partition, so with hundreds of partitions and small messages, pages are
         much cheaper than events.
       x-role: read

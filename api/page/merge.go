@@ -17,6 +17,8 @@ import (
 // Merge is a page drawn from several partitions of a topic. It always takes the oldest of the partitions' next
 // messages, so each partition keeps its order even if its times are out of order.
 //
+// In a compacted topic a key may be in several partitions. With AsStored, its last message is the one that SQL takes.
+//
 // It reads twice: first times and sizes, to choose the messages, then the chosen messages. So it needs memory for one
 // page, not for one message per partition.
 //
@@ -28,8 +30,9 @@ type Merge struct {
 	Lost  *Part       // one that lacks a message that should be there
 	Unfit *Part       // the one for whose message Page.Limiter had no memory
 
-	Broker *broker.Broker // knows what is evicted; may be nil
-	chose  bool           // a message for the page
+	AsStored bool           // the oldest was stored first, and within a millisecond tombstones come last
+	Broker   *broker.Broker // knows what is evicted; may be nil
+	chose    bool           // a message for the page
 }
 
 // Part is one partition of a Merge.
@@ -46,11 +49,12 @@ type Part struct {
 
 // entry stands for a message.
 type entry struct {
-	offset, timeMs uint64
-	size, payload  int
-	read           bool
-	skipped        bool // it is filtered out, and only marks how far a scan has come
-	from, to       int  // where its text is, once it is read; empty if it is filtered out
+	offset        uint64
+	rank          uint64 // lower in an older one
+	size, payload int
+	read          bool
+	skipped       bool // it is filtered out, and only marks how far a scan has come
+	from, to      int  // where its text is, once it is read; empty if it is filtered out
 }
 
 // Read makes the page in Page.Out. Without block it may fail with broker.ErrCold, and can be called again.
@@ -179,7 +183,7 @@ func (m *Merge) choose(r broker.Reader, block bool) (order []*Part, text int, er
 
 func newestFirst(a, b *Part) int {
 	return cmp.Or(
-		cmp.Compare(b.entries[b.chosen].timeMs, a.entries[a.chosen].timeMs),
+		cmp.Compare(b.entries[b.chosen].rank, a.entries[a.chosen].rank),
 		cmp.Compare(b.Stream.Partition, a.Stream.Partition))
 }
 
@@ -191,19 +195,46 @@ func (m *Merge) scan(p *Part, r broker.Reader, block bool) (err error) {
 		size += e.size
 	}
 	pg, skipUntil := &m.Page, m.Page.skipped+skippedBytesMax/len(m.Parts)
+	rank := func(rec *record.Record) uint64 { return rec.TimeMs }
+	if m.AsStored {
+		stored := &storedOrder{Reader: r}
+		r, rank = stored, stored.rank
+	}
 	p.scanned, err = m.visit(p, p.scanned, p.End, r, block, func(offset uint64, rec *record.Record) bool {
 		if !pg.Filter.passes(rec) {
 			pg.skipped += skippedBytes(rec)
 			if pg.skipped >= skipUntil {
-				p.entries = append(p.entries, entry{offset: offset, timeMs: rec.TimeMs, skipped: true})
+				p.entries = append(p.entries, entry{offset: offset, rank: rank(rec), skipped: true})
 			}
 			return pg.skipped < skipUntil
 		}
-		p.entries = append(p.entries, entry{offset: offset, timeMs: rec.TimeMs, size: storedBytes(rec)})
+		p.entries = append(p.entries, entry{offset: offset, rank: rank(rec), size: storedBytes(rec)})
 		count, size = count-1, size-storedBytes(rec)
 		return count >= 0 && size >= 0
 	})
 	return err
+}
+
+// storedOrder is a reader that ranks the records of the section at hand for Merge.AsStored.
+type storedOrder struct {
+	broker.Reader
+	frameMs uint64
+}
+
+func (r *storedOrder) Read(
+	s record.Stream, offset, end uint64, block bool, visit func(record.Section) bool,
+) (uint64, error) {
+	return r.Reader.Read(s, offset, end, block, func(section record.Section) bool {
+		r.frameMs = section.FrameMs
+		return visit(section)
+	})
+}
+
+func (r *storedOrder) rank(rec *record.Record) uint64 {
+	if rec.Null {
+		return 2*r.frameMs + 1
+	}
+	return 2 * r.frameMs
 }
 
 // render appends the chosen messages of p to texts.
