@@ -9,6 +9,9 @@ import (
 
 	"ayder/api/wire"
 	"ayder/broker"
+	"ayder/internal/record"
+	"ayder/raftlog"
+	"ayder/test/testkit"
 )
 
 const (
@@ -228,4 +231,61 @@ func TestACompactedTopicIsMergedAsItWasStored(t *testing.T) {
 
 	f.wantTopic("limit=100", strings.Join(want, ""))
 	f.follow(wholeTopic, wire.EventsType).values(want...)
+}
+
+// Nodes of 0.8.0 cannot run these pipelines, and would keep the values that the others remove for the flag.
+func TestTablesWaitForTheClustersUpgrade(t *testing.T) {
+	f := newClusterFixture(t, "auto", func(o *settings) { o.Version = raftlog.NewestVersion })
+	f.lead()
+	f.topicsOf(1, "events", "piped", "t")
+	f.expect(200, "POST", compactT, compactOn)
+	f.expect(200, "POST", "/broker/topics/piped/compaction", compactOn)
+	f.expect(201, "POST", "/broker/sql", "CREATE PIPELINE p INTO piped AS SELECT * FROM events")
+	const window = "TUMBLE(_time, INTERVAL '1 day')"
+	for round, upgraded := range []bool{false, true} {
+		if upgraded {
+			f.broker.RaiseVersion(raftlog.NewestVersion)
+			waitFor(t, "the version", func() bool { return f.broker.ClusterVersion() == raftlog.NewestVersion })
+		}
+		for _, path := range []string{"events/produce?key=k&null=1", "t/produce?key=k&null=1"} {
+			f.expect(200, "POST", "/broker/topics/"+path, "")
+		}
+		f.expect(200, "POST", envelopes, `{"key":"k","null":true}`)
+		f.expect(200, "POST", "/broker/atomic", `{"ops":[{"produce":{"topic":"t","key":"k","null":true}}]}`)
+		f.caughtUp("p")
+		if n := f.flaggedTombstones("t") + f.flaggedTombstones("piped"); n != 4*round {
+			t.Errorf("upgraded is %v, and %d tombstones delete in all partitions", upgraded, n)
+		}
+		for _, request := range [][2]string{
+			{"/broker/sql", "CREATE PIPELINE a INTO a AS SELECT k, count(*) AS n FROM events GROUP BY k"},
+			{"/broker/sql", "CREATE PIPELINE b INTO b WITH (emit = 'changes') AS " +
+				"SELECT count(*) AS n FROM events GROUP BY " + window},
+			{"/broker/sql", "CREATE PIPELINE c INTO c AS SELECT * FROM t"},
+			{"/broker/pipelines", `{"name":"d","query":{"source":{"topic":"t"}},"into":"d"}`},
+			{"/broker/pipelines", `{"name":"e","query":{"source":{"topic":"piped"}},"into":"e"}`},
+		} {
+			if status, body := f.call("POST", request[0], request[1]); (status == 503) == upgraded || status/100 == 4 {
+				t.Errorf("upgraded is %v: %s: %d %v", upgraded, request[1], status, body)
+			}
+		}
+		if status, body := f.call("POST", "/broker/topics/events/compaction", compactOn); !upgraded && status != 503 {
+			t.Errorf("a pipeline's input is compacted: %d %v", status, body)
+		}
+	}
+}
+
+// flaggedTombstones counts those with record.FlagEverywhere in a topic's first partition.
+func (f *fixture) flaggedTombstones(topic string) (n int) {
+	p := f.broker.Engine().Topic([]byte(topic)).Partition(0)
+	_, err := f.log.Read(p.Stream(), 0, p.Next(), true, func(s record.Section) bool {
+		var m record.Record
+		for it := s.Records(); it.Read(&m); {
+			if m.Everywhere {
+				n++
+			}
+		}
+		return true
+	})
+	testkit.Must(f.t, err)
+	return n
 }

@@ -192,7 +192,7 @@ func (x *exchange) checkKeys(t *engine.Topic) error {
 // deletesEverywhere reports whether the tombstones of a produce get record.FlagEverywhere.
 func (l *loop) deletesEverywhere(x *exchange) bool {
 	t := l.engine.Topic(x.args.topic)
-	return t != nil && t.Compacted() && !x.args.has(pPartition)
+	return t != nil && !x.args.has(pPartition) && l.server.broker.DeletesEverywhere(t)
 }
 
 // keyOf is the key of the i-th message of a produce.

@@ -122,7 +122,7 @@ func (op *Op) resolve(b *Broker, r *Request, turn uint32) error {
 		n = *op.Partition
 	case op.Message.HasKey:
 		n = PartitionOfKey(op.Message.Key, t.Partitions())
-		op.Message.Everywhere = t.Compacted()
+		op.Message.Everywhere = b.DeletesEverywhere(t)
 	case op.Kind == OpProduce:
 		n = turn % t.Partitions()
 	}

@@ -6,6 +6,7 @@ import (
 	"ayder/aof"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/raftlog"
 )
 
 // SetCompaction changes a topic's compaction. change gets the present setting, or the defaults with On unset if there
@@ -36,6 +37,11 @@ func (c *Call) SetCompaction(name string, change func(*engine.Compaction) error)
 		}
 		return s.Catalogue().SetCompaction(b, []byte(name), to)
 	})
+}
+
+// DeletesEverywhere reports whether a tombstone whose writer names no partition of t gets record.FlagEverywhere.
+func (b *Broker) DeletesEverywhere(t *engine.Topic) bool {
+	return t.Compacted() && b.Require(raftlog.VersionDeletesEverywhere) == nil
 }
 
 // checkUnseenPipelines refuses to compact a topic in the pattern of a pipeline that the token may not know of. The

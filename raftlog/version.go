@@ -31,6 +31,8 @@ const (
 	VersionDeadlines Version = 14
 	// VersionCompactedInputs has pipelines that read compacted topics, and cleaners that keep tombstones for them.
 	VersionCompactedInputs Version = 14
+	// VersionDeletesEverywhere has cleaners that obey record.FlagEverywhere. Earlier ones would keep other messages.
+	VersionDeletesEverywhere Version = 14
 	// VersionDispatch has queue groups that dispatch by priority or fairly, and that defer messages.
 	VersionDispatch Version = 14
 	// VersionSmallSections has idempotency keys that cover several sections.

@@ -123,7 +123,7 @@ func (r *Executor) addRows(s *Step) {
 		s.Rows[i] = record.Record{
 			TimeMs: row.timeMs, HasKey: row.hasKey, Null: row.tombstone, Key: arena[row.key:row.headers:row.headers],
 			Headers: arena[row.headers:row.value:row.value], Value: arena[row.value:row.end:row.end],
-			Everywhere: row.tombstone && r.needsKeys && !r.pinned,
+			Everywhere: row.tombstone && r.needsKeys && !r.pinned && r.env.Upgraded(),
 		}
 	}
 	s.Shares = r.shares(s.Rows)
