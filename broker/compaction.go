@@ -27,8 +27,7 @@ func (c *Call) SetCompaction(name string, change func(*engine.Compaction) error)
 			return engine.TopicChange{}, err
 		}
 		if to.On && !t.Compacted() {
-			err := cmp.Or(c.broker.mayCompact(name), checkSpreading(c.Engine, t), c.checkUnseenPipelines(t))
-			if err != nil {
+			if err := cmp.Or(c.broker.mayCompact(name), c.checkUnseenPipelines(t)); err != nil {
 				return engine.TopicChange{}, err
 			}
 			if err := c.checkPipelinesFollow(t, plans); err != nil {

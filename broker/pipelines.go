@@ -66,6 +66,7 @@ func (c *Call) createPipeline(
 		change, err := c.redefinePipeline(l, plan, spec, have, false)
 		return change, false, err
 	}
+	spec.ByKey = l.engine.Compacted(spec.Into) && !plan.NamesPartition() && l.broker.env.Upgraded()
 	if err := c.prepareOutputs(l, plan, spec); err != nil {
 		return none, false, err
 	}

@@ -134,6 +134,10 @@ func (b *Broker) checkReplacement(
 	if err := plan.CanContinue(before); err != nil {
 		return false, err
 	}
+	if old.ByKey && plan.NamesPartition() {
+		return false, problem.PipelineConflict.With("its rows go to their keys' partitions; for into_partition, " +
+			"create another pipeline into a new topic")
+	}
 	// It would begin to read its own letters, or stop reading one of its inputs.
 	matched := func(in engine.PipelineInput) bool {
 		return in.Pattern.Matches(before.DeadLetterTopic) || in.Pattern.Matches(plan.DeadLetterTopic)
@@ -153,7 +157,7 @@ func (b *Broker) checkReplacement(
 func (c *Call) redefinePipeline(
 	l *Loop, plan *eval.Plan, spec *engine.PipelineSpec, p *engine.Pipeline, discard bool,
 ) (engine.Change, error) {
-	spec.Inputs = p.Spec().Inputs
+	spec.Inputs, spec.ByKey = p.Spec().Inputs, p.Spec().ByKey
 	if err := c.prepareOutputs(l, plan, spec); err != nil {
 		return engine.Change{}, err
 	}

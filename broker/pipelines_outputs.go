@@ -92,7 +92,7 @@ func (c *Call) prepareOutputs(l *Loop, plan *eval.Plan, spec *engine.PipelineSpe
 	for i, name := range plan.Outputs() {
 		own.outputs = append(own.outputs, pipelineOutput{topic: name, stream: outputStreams(spec)[i]})
 	}
-	own.outputs[0].spread = l.engine.Compacted(spec.Into) && spec.Into.Partition == 0
+	own.outputs[0].spread = spec.ByKey
 	others := otherPipelines(l.engine, spec.Name)
 	for i, out := range own.outputs {
 		if own.readsAgain(out, others) {
@@ -103,22 +103,6 @@ func (c *Call) prepareOutputs(l *Loop, plan *eval.Plan, spec *engine.PipelineSpe
 	for i, out := range own.outputs {
 		if out.stream.Topic == 0 {
 			return l.autoCreate(&c.Request, plan.OutputSpec(i, l.broker.DefaultSpec(out.topic)), 0, nil)
-		}
-	}
-	return nil
-}
-
-// checkSpreading refuses to compact a topic if a pipeline's rows would come back to it from their keys' partitions.
-func checkSpreading(e *engine.Engine, t *engine.Topic) error {
-	for _, p := range e.Pipelines() {
-		if p.Spec().Into.Topic != t.ID() || p.Spec().Into.Partition != 0 {
-			continue
-		}
-		own := endsOf(e, p.Spec())
-		own.outputs[0].spread = true
-		if own.readsAgain(own.outputs[0], otherPipelines(e, p.Spec().Name)) {
-			return problem.CompactionConflict.With(
-				"topic %q cannot be compacted: rows in all its partitions would create a cycle of pipelines", t.Name())
 		}
 	}
 	return nil
@@ -151,12 +135,11 @@ func otherPipelines(e *engine.Engine, except string) (all []pipelineEnds) {
 	return all
 }
 
-// endsOf does not tell whether a pipeline has named partition 0, since a loop may not parse its statement.
 func endsOf(e *engine.Engine, spec *engine.PipelineSpec) pipelineEnds {
 	ends := pipelineEnds{inputs: spec.Inputs}
 	for _, s := range outputStreams(spec) {
 		if t := e.TopicByID(s.Topic); t != nil {
-			ends.outputs = append(ends.outputs, pipelineOutput{t.Name(), s, t.Compacted() && s.Partition == 0})
+			ends.outputs = append(ends.outputs, pipelineOutput{t.Name(), s, spec.ByKey && s == spec.Into})
 		}
 	}
 	return ends

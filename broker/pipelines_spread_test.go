@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -11,7 +10,6 @@ import (
 
 	"ayder/broker/brokertest"
 	"ayder/broker/eval"
-	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
 	"ayder/raftlog"
@@ -134,7 +132,8 @@ func TestANamedPartitionGetsAllRows(t *testing.T) {
 	}
 }
 
-func TestRowsStayInOnePartitionUntilTheClusterIsUpgraded(t *testing.T) {
+// Otherwise a key would have its old value in partition 0, and a reader of single partitions could end with that.
+func TestAPipelineFromBeforeTheUpgradeKeepsItsPartition(t *testing.T) {
 	f := newFixture(t, 2, func(o *Options) { o.Cluster, o.Version = new(leadingCluster), raftlog.VersionDeadlines })
 	src, out := f.table(eval.Definition{SQL: keyedRows})
 	testkit.Must(t, <-f.append(src, numbered(0, 50)...))
@@ -142,7 +141,7 @@ func TestRowsStayInOnePartitionUntilTheClusterIsUpgraded(t *testing.T) {
 	f.RaiseVersion(raftlog.VersionDeadlines)
 	testkit.Eventually(t, "the version", f.env.Upgraded)
 	testkit.Must(t, <-f.append(src, numbered(50, 100)...))
-	f.expectRows(out, 100, func(n int) uint32 { return uint32(n/50) * partitionOfKey(n) })
+	f.expectRows(out, 100, func(int) uint32 { return 0 })
 }
 
 func TestAStepThatARoundRefusesIsWrittenLater(t *testing.T) {
@@ -188,17 +187,11 @@ func TestAFrontierWaitsForTheLoopsOfAllRows(t *testing.T) {
 	testkit.Eventually(t, "the frontier", func() bool { return !holds() })
 }
 
-func TestCompactionMayNotCloseACycle(t *testing.T) {
+func TestRowsInAllPartitionsMayNotCloseACycle(t *testing.T) {
 	f := newFixture(t, 1)
-	f.create("a", 2)
-	f.create("b", 2)
-	f.pipeline("b", `{"source":{"topic":"a"}}`)
-	f.pipeline("a", `{"source":{"topic":"b","partition":1}}`)
-	err := f.call().SetCompaction("b", func(c *engine.Compaction) error {
-		c.On = true
-		return nil
-	})
-	if !errors.Is(err, problem.CompactionConflict) || !strings.Contains(err.Error(), "cycle") {
+	f.table(eval.Definition{SQL: keyedRows})
+	back := eval.Definition{Into: "src", Query: []byte(`{"source":{"topic":"out","partition":1}}`)}
+	if _, _, err := f.call().CreatePipeline("back", back); err == nil || !strings.Contains(err.Error(), "cycle") {
 		t.Error(err)
 	}
 }

@@ -82,6 +82,7 @@ type PipelineSpec struct {
 	Name   string          // ValidName
 	Text   []byte          // what it does, for those who run it
 	Into   record.Stream   // has its steps, and its rows unless those follow their keys
+	ByKey  bool            // they do while Into is compacted. It never changes, or a key would be in two partitions
 	Inputs []PipelineInput // one, or two of a join
 
 	DeadLetters record.Stream // zero: none
@@ -95,7 +96,7 @@ type PipelineSpec struct {
 // IsExtended reports whether only nodes that know journals can read the specification.
 func (p *PipelineSpec) IsExtended() bool {
 	return p.hasPattern() || p.DeadLetters != (record.Stream{}) || p.Creator != (PipelineCreator{}) || p.Paused ||
-		p.Revision > 0
+		p.Revision > 0 || p.ByKey
 }
 
 func (p *PipelineSpec) hasPattern() bool {
@@ -191,6 +192,12 @@ const (
 	pipelineVersionExtended = 2
 )
 
+// The flags of an extended one.
+const (
+	specPaused = 1 << iota
+	specByKey
+)
+
 // What an encoded input reads.
 const (
 	inputPartition = iota
@@ -219,7 +226,8 @@ func (p *PipelineSpec) appendTo(dst []byte) []byte {
 	if version == pipelineVersion {
 		return dst
 	}
-	dst = appendUvarints(append(dst, flagIf(p.Paused, 1)), uint64(p.Revision), uint64(p.Discarded))
+	dst = append(dst, flagIf(p.Paused, specPaused)|flagIf(p.ByKey, specByKey))
+	dst = appendUvarints(dst, uint64(p.Revision), uint64(p.Discarded))
 	dst = appendUvarints(dst, uint64(p.DeadLetters.Topic), uint64(p.DeadLetters.Partition))
 	return appendPrefixed(appendPrefixed(dst, p.Creator.Token, p.Creator.Tenant), p.FirstText)
 }
@@ -276,7 +284,9 @@ func readPipeline(id, created uint64, b []byte) (*Pipeline, error) {
 }
 
 func (p *PipelineSpec) readExtension(d *codec.Reader) {
-	p.Paused = d.Bool()
+	flags := d.Uint8()
+	d.Require(flags <= specPaused|specByKey)
+	p.Paused, p.ByKey = flags&specPaused != 0, flags&specByKey != 0
 	p.Revision = readUint32(d)
 	p.Discarded = readUint32(d)
 	p.DeadLetters = record.Stream{Topic: readUint32(d), Partition: readUint32(d)}

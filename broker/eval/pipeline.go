@@ -94,7 +94,7 @@ type definition struct {
 	headers     bool // it reads them
 	sql         bool
 	keysByValue bool // see query.Program.KeysByValue
-	pinned      bool // see Plan.namesPartition
+	pinned      bool // see Plan.NamesPartition
 }
 
 // mapsMessages reports whether each row is made of the message at hand alone.
@@ -259,7 +259,7 @@ func (r *Executor) compile(revision uint32, text []byte) (d definition, _ error)
 	if d.windows = query.AsWindowed(d.op); d.windows != nil && len(p.Sources()) > 1 {
 		d.paced, _ = d.op.(query.Paced)
 	}
-	d.schemaBytes, d.pinned = d.op.SchemaBytes(), p.namesPartition()
+	d.schemaBytes, d.pinned = d.op.SchemaBytes(), p.NamesPartition()
 	d.flusher, _ = d.op.(query.Flusher)
 	d.updater = query.AsUpdater(d.op)
 	return d, nil

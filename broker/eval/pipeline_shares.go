@@ -1,8 +1,6 @@
 package eval
 
 import (
-	"slices"
-
 	"ayder/engine"
 	"ayder/internal/binarypage"
 	"ayder/internal/record"
@@ -14,30 +12,19 @@ type Share struct {
 	Rows      []*record.Record
 }
 
-// namesPartition reports whether the definition has chosen the partition for all rows. The member into_partition of a
+// NamesPartition reports whether the definition has chosen the partition for all rows. The member into_partition of a
 // request cannot choose 0, since every description has that value, and programs send descriptions back.
-func (p *Plan) namesPartition() bool {
+func (p *Plan) NamesPartition() bool {
 	return p.IntoPartition != 0 || (p.statement != nil && p.statement.NamesPartition)
 }
 
-// followsKeys reports whether a pipeline's rows go to their keys' partitions while its output is compacted.
-func followsKeys(spec *engine.PipelineSpec) bool {
-	if spec.Into.Partition != 0 {
-		return false
-	}
-	plan, err := ReadPlan(spec.Text)
-	return err == nil && !plan.namesPartition()
-}
-
 // shares divides rows among the output's partitions as a produce would. It returns nil if all go to the pipeline's own.
-//
-// That holds until the cluster is upgraded, or each change of leader could move a key to another partition.
 func (r *Executor) shares(rows []record.Record) (all []Share) {
-	if !r.needsKeys || r.pinned || len(rows) == 0 {
+	if !r.needsKeys || !r.pipe.Spec().ByKey || len(rows) == 0 {
 		return nil
 	}
 	t := r.env.Engine.TopicByID(r.pipe.Spec().Into.Topic)
-	if t == nil || t.Partitions() == 1 || !r.env.Upgraded() {
+	if t == nil || t.Partitions() == 1 {
 		return nil
 	}
 	places := make([]uint16, t.Partitions()) // in all, plus one
@@ -58,8 +45,7 @@ func (r *Executor) shares(rows []record.Record) (all []Share) {
 func (s *pipeSource) markPiped(e *engine.Engine, topic uint32, writer *engine.PipelineSpec) (some bool) {
 	first, end := writer.Into.Partition, writer.Into.Partition+1
 	inTopic := func(c *pipeCursor) bool { return c.stream.Topic == writer.Into.Topic }
-	if t := e.TopicByID(writer.Into.Topic); t != nil && t.Compacted() &&
-		slices.ContainsFunc(s.cursors, inTopic) && followsKeys(writer) {
+	if t := e.TopicByID(writer.Into.Topic); t != nil && writer.ByKey {
 		end = t.Partitions()
 	}
 	for n := first; n < end; n++ {

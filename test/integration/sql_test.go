@@ -216,7 +216,7 @@ func TestRefusedSQLPipelines(t *testing.T) {
 	const lookup = "SELECT * FROM sales s JOIN TABLE %s c ON c._key = s.id"
 	for rest, why := range map[string]string{
 		"out AS SELECT * FROM sale":                                    `did you mean \"sales\"?","line":1,"column":45`,
-		"out AS SELECT count(*) FROM sales":                            `"line":1`,
+		"out AS SELECT count(*) FROM sales LIMIT 1":                    `"line":1`,
 		"out AS " + fmt.Sprintf(lookup, "countrie"):                    `did you mean \"countries\"`,
 		"out AS " + fmt.Sprintf(lookup, "sales"):                       "needs a compacted topic",
 		"countries AS " + fmt.Sprintf(lookup, "countries"):             "also an input",

@@ -110,6 +110,8 @@ var foreign = []string{
 	"restore_time", "restore_index", "commit_each_page", "on_reset", "on_failure", "auto_done", "--compressed",
 	"until_end", "has_journal", "stored_at", "tier_cache", "log_index", "/sys/block/DISK/queue/write_cache",
 	"allow_truncated", "arg_min", "arg_max", "key_format", "key_encoding", "key_schema", "key_schema_id", "key_message",
+	"state_expiry", "group_expiry", "string_to_array", "json_array", "json_build_object", "json_agg", "group_concat",
+	"string_agg", "percentile_disc",
 }
 
 // removed are names of the last release that Upgrading tells its readers to give up.

@@ -98,6 +98,7 @@ var singleCalls = []documentCall{
 	{200, "GET", "/broker/consume/t/g?key=k&any_key=k&key_prefix=k&header=a:b", "", ""},
 	{200, "GET", "/broker/consume/t/g/0?key=k&any_key=k&key_prefix=k&header=a:b", "", ""},
 	{200, "GET", "/broker/consume/t/g?until=end", "", ""},
+	{200, "GET", "/broker/consume/t/g?limit=1&synced=false", "", ""},
 	{200, "GET", "/broker/consume/t/g/0?until=end", "", ""},
 	{200, "GET", "/broker/consume?pattern=t*&offset=earliest&limit=1&encoding=b64", "", "Last-Event-ID: 0-0"},
 	{200, "GET", "/broker/consume?pattern=t*&until=end&key=k&any_key=k&key_prefix=k&header=a:b", "", ""},
