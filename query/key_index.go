@@ -241,8 +241,11 @@ func (x *KeyIndex) Current(keys []Value) []Offsets {
 	var found []indexEntry
 	for _, v := range keys {
 		found = x.appendEntries(found, x.speller.appendSpelling(nil, v))
-		if v.kind == String && isNumberText(v.text) { // a constant in quotes is converted for a key that is a number
-			found = x.appendEntries(found, x.speller.appendSpelling(nil, NumberValue(v.text)))
+		if other := readQuoted(v); other.isNumber() || other.kind == Bool { // it is converted for a key of that type
+			found = x.appendEntries(found, x.speller.appendSpelling(nil, other))
+		}
+		if v.kind == String && x.keys.declared == "" { // the query may decode less than the index does
+			found = x.appendEntries(found, x.spell(v.text))
 		}
 	}
 	slices.SortFunc(found, func(a, b indexEntry) int {

@@ -1,8 +1,11 @@
 package integration
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
+	"net/url"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +13,35 @@ import (
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 )
+
+func TestAConditionOnTheKeyFindsWhatAScanFinds(t *testing.T) {
+	t.Parallel()
+	s := startSingle(t, servertest.Options{})
+	s.must("POST", "/broker/topics", `{"name":"t","compact":true}`)
+	s.must("POST", "/registry/subjects/t-key/versions", `{"schema":"\"string\""}`)
+	const header, envelope = "\x00\x00\x00\x00\x01\x02", `{"schema":null,"payload":null}`
+	for _, key := range []string{"7", "0.5", "true", "\x00\x00\x00\x07", header + "a", envelope} {
+		s.must("POST", "/broker/topics/t/produce?key="+url.QueryEscape(key), "{}")
+	}
+	for format, constants := range map[string][]string{
+		"integer": {"007", "+7", " 7", "7."}, "json": {"07", ".5", "TRUE", "t"}, "text": {header + "a", envelope},
+	} {
+		for _, constant := range constants {
+			rows := func(condition string) []map[string]any {
+				var a struct{ Rows []map[string]any }
+				statement := fmt.Sprintf("SELECT _offset FROM t WITH (key_format = '%s') WHERE %s", format, condition)
+				body, _ := json.Marshal(map[string]any{"sql": statement, "params": []string{constant}})
+				r := s.must("POST", "/broker/sql", string(body))
+				testkit.Must(t, r.JSON(&a))
+				return a.Rows
+			}
+			got, want := rows("_key = $1"), rows("_key IS NOT DISTINCT FROM $1")
+			if len(want) == 0 || !reflect.DeepEqual(got, want) {
+				t.Errorf("%q as %s: got %v, want %v", constant, format, got, want)
+			}
+		}
+	}
+}
 
 // Large batches are stored compressed, single messages are not, and erasing compacts both.
 func TestAQueryGivesTheCurrentRowsOfACompactedTopic(t *testing.T) {
