@@ -77,6 +77,7 @@ func (t *openTable) Read(p query.Place) (*query.Message, error) {
 // of a table would give wrong rows.
 func (t *Task) openTable(topic *engine.Topic, source *query.Source) (*openTable, error) {
 	table := newOpenTable(t.env, topic, source, indexUser{})
+	t.indexes = append(t.indexes, table.index)
 	table.reader = pausingReader{t.reader(0, t.worker), t.pause}
 	table.aim()
 	err := t.catchUp(table)
@@ -102,6 +103,8 @@ func (t *Task) catchUp(table *openTable) error {
 		}
 		t.worker.pool.scanned.Add(uint64(len(table.page.messages)))
 	}
-	return problem.BadQuery.With("the keys of %q do not fit in memory, at about 40 bytes each; give the server more "+
-		"(--memory-limit). Its changes need none: read those with the option changes = true", table.topic.Name())
+	t.memory.others = int(t.env.QueryMemory.Used()) - t.memory.bytes
+	return t.memoryRefusal(problem.BadQuery.With("the keys of %q do not fit in memory, at about 40 bytes each; give "+
+		"the server more (--memory-limit). Its changes need none: read those with the option changes = true",
+		table.topic.Name()))
 }

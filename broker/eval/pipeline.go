@@ -64,7 +64,7 @@ type Executor struct {
 // Restart is what an executor learns from the one before it on this node.
 type Restart struct {
 	Skip        []MessageID // to pass over
-	WantedBytes int64       // of memory to reserve before it loads the state
+	WantedBytes int64       // of memory to reserve before it loads the state, with the indexes of its tables
 }
 
 // MessageID names a message of a pipeline's input.

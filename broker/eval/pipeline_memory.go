@@ -135,8 +135,8 @@ func (r *Executor) fits() bool {
 // checkMemory returns a *MemoryShortage unless the state fits. That asks for room to grow, or the pipeline would come
 // back for only a few messages; but for no more than half of what the budget could ever add.
 func (r *Executor) checkMemory() error {
-	n := r.lackingForTables()
-	if r.fits() && n == 0 {
+	n, tablesFit := r.chargeTables()
+	if r.fits() && tablesFit {
 		return nil
 	}
 	n += r.memoryBytes()

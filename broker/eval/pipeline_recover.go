@@ -92,17 +92,20 @@ func (r *Executor) recoverNext() error {
 
 func (r *Executor) beginRecovery() error {
 	v, spec := r.recovery, r.pipe.Spec()
-	hasTables := false
+	var indexes []indexName
 	if plan, err := ReadPlan(spec.Text); err == nil && !spec.Paused { // or it would load its state only to leave
 		for _, s := range plan.Lookups() {
-			if _, err := findTable(r.env.Engine, s.Topic); err != nil {
+			topic, err := findTable(r.env.Engine, s.Topic)
+			if err != nil {
 				return err
 			}
-			hasTables = true
+			name, _ := indexOf(topic, s.Keys)
+			indexes = append(indexes, name)
 		}
 	}
-	if want := max(int64(v.Summary.MemoryBytes), r.WantedBytes); !r.discards() && !r.claim.resize(want) {
-		return &MemoryShortage{want, hasTables}
+	state, shared := int64(v.Summary.MemoryBytes), r.env.Tables.paidByPipelines(indexes)
+	if !r.discards() && !r.claim.resize(max(state, r.WantedBytes-shared)) {
+		return &MemoryShortage{max(state, r.WantedBytes), indexes != nil}
 	}
 	if err := r.followTopics(); err != nil {
 		return err

@@ -231,19 +231,17 @@ func (r *Executor) replayFound(d *codec.Reader, flags byte) {
 	d.Require(all.Done())
 }
 
-// lackingForTables is 0 if their indexes fit the budget, and otherwise what the pipeline needs for them.
-func (r *Executor) lackingForTables() (n int64) {
-	fit := true
-	for _, t := range r.tables {
-		if t.open != nil {
+// chargeTables returns the size of their indexes, and whether those fit the budget.
+func (r *Executor) chargeTables() (n int64, fit bool) {
+	fit = true
+	for i, t := range r.tables {
+		same := func(other pipeTable) bool { return other.open != nil && other.open.index == t.open.index }
+		if t.open != nil && !slices.ContainsFunc(r.tables[:i], same) {
 			fit = t.open.fits() && fit
-			n += r.env.Tables.lacking(t.open.index)
+			n += int64(t.open.bytes)
 		}
 	}
-	if fit {
-		return 0
-	}
-	return max(n, 1)
+	return n, fit
 }
 
 func (r *Executor) reportTables() (all []TableReport) {

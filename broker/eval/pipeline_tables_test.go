@@ -28,6 +28,7 @@ type tableStore struct {
 	written map[record.Stream][]tableWrite // by offset, each in its own section
 	read    int                            // messages of the table
 	onRead  func()                         // nil, or called once after the next read of it
+	damaged bool
 }
 
 type tableWrite struct {
@@ -37,6 +38,9 @@ type tableWrite struct {
 
 func newTableStore(t *testing.T) *tableStore {
 	f := &tableStore{store: newStore(t, 1, "l", "dead"), written: map[record.Stream][]tableWrite{}}
+	f.env.Produced = func() uint64 { return 0 }
+	f.env.Patiently = func(r Reader, _ func() bool) Reader { return r }
+	f.env.KeepCompressed = func(r Reader, _ func(record.Section) bool) Reader { return r }
 	f.createTable()
 	return f
 }
@@ -92,6 +96,9 @@ func (f *tableStore) Read(
 	writes := f.written[s]
 	if writes == nil {
 		return f.log.Read(s, offset, end, block, visit)
+	}
+	if f.damaged {
+		return offset, errors.New("a bad checksum")
 	}
 	if then := f.onRead; then != nil {
 		f.onRead = nil
@@ -387,6 +394,34 @@ func TestAPipelineWaitsUntilTheKeysOfItsTableFit(t *testing.T) {
 	s.WantedBytes = shortage.Bytes
 	if read := s.drain(); read != 2 || s.rows[len(s.rows)-1] != `{"id":1,"v":2}` {
 		t.Errorf("%d messages were read: %q", read, s.rows)
+	}
+}
+
+// The budget has room for the index only once.
+func TestAPipelineDoesNotWaitForKeysThatAnotherHolds(t *testing.T) {
+	const twice = enriching + " LEFT JOIN TABLE t u ON u._key = r.id"
+	f := newTableStore(t)
+	f.env.StateMemory = NewStateMemory(60 << 10)
+	other := memoryClaim{budget: f.env.StateMemory}
+	other.resize(40 << 10)
+	f.putKeys(1000)
+	f.produceTo("l", 0, timed(0, 1)...)
+	var waiting []*stepper
+	for i, sql := range []string{twice, enriching} {
+		s := f.pipeline(fmt.Sprint("p", i), statement(sql), "l")
+		shortage, _ := errors.AsType[*MemoryShortage](s.run().Err)
+		if shortage == nil || shortage.Bytes < 30<<10 || shortage.Bytes > 60<<10 {
+			t.Fatalf("%s: %v", sql, shortage)
+		}
+		s.restart()
+		s.WantedBytes, waiting = shortage.Bytes, append(waiting, s)
+	}
+	other.resize(0)
+	for _, s := range waiting {
+		s.drain()
+		if len(s.rows) != 1 {
+			t.Errorf("%q", s.rows)
+		}
 	}
 }
 

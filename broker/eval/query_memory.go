@@ -79,8 +79,9 @@ func (c *queryClaim) release() {
 	c.bytes = 0
 }
 
-// crowded reports whether the last refusal was due to other queries, so that trying again may help.
-func (c *queryClaim) crowded() bool { return c.others > c.budget.most()/4 }
+// crowded reports whether the last refusal was due to other queries, so that trying again may help. The query needs
+// indexBytes besides its claim.
+func (c *queryClaim) crowded(indexBytes int) bool { return c.others-indexBytes > c.budget.most()/4 }
 
 // refusedAtMiB is what the claim could have had at the last refusal.
 func (c *queryClaim) refusedAtMiB() int { return (c.budget.most() - c.others) >> 20 }
@@ -115,7 +116,7 @@ func (t *Task) resize(bytes int) bool {
 
 // memoryRefusal is the error of a task that has run out of memory. tooLarge is that of one that was alone.
 func (t *Task) memoryRefusal(tooLarge error) error {
-	if t.memory.crowded() {
+	if t.memory.crowded(t.env.Tables.paidByQueries(t.indexes)) {
 		return errQueriesHoldMemory
 	}
 	return tooLarge

@@ -11,10 +11,10 @@ func TestQueriesShareTheirMemory(t *testing.T) {
 	m := NewQueryMemory(func() int64 { return limit })
 	large, other := queryClaim{budget: m}, queryClaim{budget: m}
 	small := queryClaim{budget: m}
-	if large.resize(29*mib) || large.crowded() || !large.resize(28*mib) {
+	if large.resize(29*mib) || large.crowded(0) || !large.resize(28*mib) {
 		t.Fatal("one query must get seven eighths, and no more")
 	}
-	if other.resize(2*mib) || !other.crowded() || !small.resize(mib) {
+	if other.resize(2*mib) || !other.crowded(0) || !small.resize(mib) {
 		t.Error("the last eighth must be for small queries")
 	}
 	if !large.resize(10*mib) || !other.resize(2*mib) {

@@ -286,7 +286,7 @@ func (p *scanPage) add(at *extent, sec *record.Section, most, mostBytes int) boo
 	case at.current != nil && sec.Base+uint64(sec.Count) <= at.next:
 		return at.next-sec.Base <= uint64(sec.Count)+tableSkipMessages
 	case at.current != nil && IsGap(sec):
-		at.current.index.distrust()
+		at.current.index.discard()
 		p.failed = errRowRemoved
 		return false
 	case IsGap(sec):

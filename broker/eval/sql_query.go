@@ -1,6 +1,7 @@
 package eval
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"slices"
@@ -30,6 +31,8 @@ type SQLQuery struct {
 
 	Rows     []byte // unless Format is RowsAsJSON: the rows, which the answer then lacks
 	Streamed bool   // Send has got all rows. In JSON, the answer is what follows them
+
+	compiled *query.Program
 }
 
 func (q *SQLQuery) answer(t *Task, w *Worker) ([]byte, error) {
@@ -103,10 +106,7 @@ func (q *SQLQuery) finishStream(t *Task, stream *rowStream, rows *query.Rows) ([
 }
 
 func (q *SQLQuery) run(t *Task, w *Worker, limits query.Limits) (*query.Rows, error) {
-	program, err := q.program(t.schemaByID)
-	if err != nil {
-		return nil, err
-	}
+	program := q.compiled
 	tables := program.NewTables()
 	t.tables = tables
 	if err := q.openTables(t, tables); err != nil {
@@ -123,7 +123,7 @@ func (q *SQLQuery) run(t *Task, w *Worker, limits query.Limits) (*query.Rows, er
 		}
 		if clock, joined := clocks[i]; !joined {
 			sources = append(sources, s.byPartition(t.env))
-		} else if err = t.reserveMerge(s); err != nil {
+		} else if err := t.reserveMerge(s); err != nil {
 			return nil, err
 		} else {
 			sources = append(sources, s.byTime(clock))
@@ -135,12 +135,18 @@ func (q *SQLQuery) run(t *Task, w *Worker, limits query.Limits) (*query.Rows, er
 			return nil, s.err
 		}
 	}
-	for _, table := range tables {
-		if table.Err() != nil {
-			return nil, table.Err()
-		}
+	if err := t.lookupErr(); err != nil {
+		return nil, err
 	}
 	return rows, q.located(err)
+}
+
+// lookupErr is why a lookup has ceased to find rows, or nil.
+func (t *Task) lookupErr() (err error) {
+	for _, table := range t.tables {
+		err = cmp.Or(err, table.Err())
+	}
+	return err
 }
 
 func (q *SQLQuery) openTables(t *Task, tables []*query.LookupTable) error {
@@ -156,6 +162,9 @@ func (q *SQLQuery) openTables(t *Task, tables []*query.LookupTable) error {
 		}
 		t.atEnd, in.extents = append(t.atEnd, open.close), nil
 		table.Open(open, t.env.QueryMemory.most()/8/len(tables))
+		if err := table.Err(); err != nil {
+			return err
+		}
 	}
 	return nil
 }

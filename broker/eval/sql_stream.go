@@ -57,6 +57,9 @@ var errSlowReader = problem.Truncated.With("the client has not taken the result 
 
 // write sends these rows, but for the last few.
 func (s *rowStream) write(rows *query.Rows) error {
+	if err := s.task.lookupErr(); err != nil {
+		return err
+	}
 	if !s.begun {
 		s.task.heldBytes = max(0, s.task.heldBytes-rows.Bytes()) // no response will be a copy of them
 		if !s.task.reserve(streamBytes) {

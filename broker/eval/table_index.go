@@ -91,7 +91,7 @@ func (x *tableIndex) aim(env *Env) error {
 	if topic == nil {
 		return errTopicDeleted(x.topic.Name())
 	}
-	if x.keys == nil || int(x.unknownSchema.Load()) <= len(env.Engine.Schemas()) {
+	if x.keys == nil || x.isOvertaken(topic) || int(x.unknownSchema.Load()) <= len(env.Engine.Schemas()) {
 		if err := x.startOver(env); err != nil {
 			return err
 		}
@@ -110,6 +110,18 @@ func (x *tableIndex) aim(env *Env) error {
 		x.keys.DropBefore(n, st.Floor)
 	}
 	return nil
+}
+
+// isOvertaken reports whether retention or a purge has taken unread messages that may have deleted rows of other
+// partitions.
+func (x *tableIndex) isOvertaken(topic *engine.Topic) bool {
+	for n := uint32(0); x.complete && topic.Partitions() > 1 && n < topic.Partitions(); n++ {
+		floor := topic.Partition(n).Stats().Floor
+		if floor > 0 && (int(n) >= len(x.extents) || floor > x.extents[n].next) {
+			return true
+		}
+	}
+	return false
 }
 
 // startOver makes empty keys. They decode with all schemas of this moment, whoever asks: a key must always have the
@@ -135,6 +147,7 @@ func (x *tableIndex) startOver(env *Env) error {
 func (x *tableIndex) put(env *Env, page *scanPage, read *extent) error {
 	at := &x.extents[read.stream.Partition]
 	whole := read.next-at.next == uint64(len(page.messages))
+	overtaken := !whole && x.isOvertaken(x.topic)
 	at.next, at.mark = read.next, read.mark
 	var m query.Message
 	at.label(&m)
@@ -148,14 +161,14 @@ func (x *tableIndex) put(env *Env, page *scanPage, read *extent) error {
 	}
 	// Messages were removed. What has replaced them may lie beyond the goal, and if they were tombstones, the index
 	// would keep their keys for ever. Like any consumer's first pass, its own must be shorter than tombstones stay.
-	if x.complete && (env.Engine.TopicByID(x.topic.ID()) != x.topic || env.Now() >= x.safeUntilMs) {
+	if x.complete && (overtaken || env.Engine.TopicByID(x.topic.ID()) != x.topic || env.Now() >= x.safeUntilMs) {
 		x.keys, x.complete = nil, false
 	}
 	return x.aim(env)
 }
 
-// distrust makes the index start over, because a row that it had is gone.
-func (x *tableIndex) distrust() {
+// discard frees the keys. The next round starts over.
+func (x *tableIndex) discard() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.keys, x.complete = nil, false

@@ -45,13 +45,18 @@ type indexUser struct {
 	tenant   string
 }
 
-// acquire returns the index of a topic, which must be released.
-func (ts *TableIndexes) acquire(env *Env, topic *engine.Topic, keys *query.Decode, by indexUser) *tableIndex {
+// indexOf names the index for keys of a format, and returns the format in which that takes them.
+func indexOf(topic *engine.Topic, keys *query.Decode) (indexName, *query.Decode) {
 	if keys != nil && keys.Type == query.KeysAsText { // a lookup compares the bytes itself
 		keys = nil
 	}
 	format, _ := json.Marshal(keys) // it has only texts and numbers
-	name := indexName{topic.ID(), string(format)}
+	return indexName{topic.ID(), string(format)}, keys
+}
+
+// acquire returns the index of a topic, which must be released.
+func (ts *TableIndexes) acquire(env *Env, topic *engine.Topic, keys *query.Decode, by indexUser) *tableIndex {
+	name, keys := indexOf(topic, keys)
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	if ts.all == nil {
@@ -117,15 +122,28 @@ func (ts *TableIndexes) chargeQueries(x *tableIndex, bytes int64) bool {
 	return true
 }
 
-// lacking is what a pipeline would need for x if it left the memory now, and came back.
-func (ts *TableIndexes) lacking(x *tableIndex) int64 {
-	bytes := x.memoryBytes()
+// paidByQueries is what these indexes have of the queries' memory.
+func (ts *TableIndexes) paidByQueries(indexes []*tableIndex) (n int) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	if x.pipelines > 1 {
-		return max(bytes-x.stateClaim.bytes, 0)
+	for i, x := range indexes {
+		if !slices.Contains(indexes[:i], x) {
+			n += int(x.queryBytes)
+		}
 	}
-	return bytes
+	return n
+}
+
+// paidByPipelines is what the indexes of these names have of the pipelines' memory.
+func (ts *TableIndexes) paidByPipelines(names []indexName) (n int64) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	for i, name := range names {
+		if x := ts.all[name]; x != nil && !slices.Contains(names[:i], name) {
+			n += x.stateClaim.bytes
+		}
+	}
+	return n
 }
 
 // makeRoom drops unused indexes until fits reports true, and reports whether it did.
@@ -165,6 +183,7 @@ func (ts *TableIndexes) idle() (list []*tableIndex) {
 func (ts *TableIndexes) drop(x *tableIndex) {
 	delete(ts.all, x.name)
 	ts.chargeQueries(x, 0)
+	x.discard() // scans still point to x
 }
 
 // check runs while there are unused indexes. The queries' budget shrinks as clients store more.

@@ -49,8 +49,9 @@ type Task struct {
 	patternBytes int // of those, for the partitions of patterns
 	heldBytes    int // besides those
 
-	tables []*query.LookupTable
-	atEnd  []func()
+	tables  []*query.LookupTable
+	indexes []*tableIndex // that it has opened
+	atEnd   []func()
 
 	verdicts map[uint32]error // of CheckSchema, by id
 	refusal  error            // the first of them
@@ -74,13 +75,11 @@ func (t *Task) Run(ctx context.Context, env *Env, w *Worker) (answer []byte, err
 	t.resumed = netpoll.Now()
 	t.produced = env.Produced()
 	t.reportAt = t.Began + int64(queryProgressEvery)
+	if err := t.compile(); err != nil {
+		return nil, queryError(err)
+	}
 	for i := range t.Inputs {
 		in := &t.Inputs[i]
-		if d := in.source.Decode; d != nil && d.SchemaID != nil {
-			if err := t.checkSchema(*d.SchemaID); err != nil {
-				return nil, err
-			}
-		}
 		if err := t.reservePattern(in, len(in.extents)*patternExtentBytes); err != nil {
 			return nil, err
 		}
@@ -101,6 +100,21 @@ func (t *Task) Run(ctx context.Context, env *Env, w *Worker) (answer []byte, err
 	}
 	return fmt.Appendf(answer, `,"limits":{"timeout_ms":%d,"memory_bytes":%d,"output_bytes":%d}}`,
 		t.Timeout.Milliseconds(), env.QueryMemory.most(), env.outputBytesMax()), nil
+}
+
+// compile comes before anything is read, because an index decodes keys without regard to the token's rights.
+func (t *Task) compile() (err error) {
+	for i := range t.Inputs {
+		if d := t.Inputs[i].source.Decode; d != nil && d.SchemaID != nil {
+			if err := t.checkSchema(*d.SchemaID); err != nil {
+				return err
+			}
+		}
+	}
+	if q, ok := t.Evaluation.(*SQLQuery); ok {
+		q.compiled, err = q.program(t.schemaByID)
+	}
+	return err
 }
 
 func (t *Task) end() {
@@ -144,7 +158,7 @@ func (t *Task) reader(i int, w *Worker) Reader {
 func (t *Task) limits() query.Limits {
 	expired := func() bool {
 		t.pause() // here too, because one page may take long to decode
-		return !t.hasTime()
+		return !t.hasTime() || t.lookupErr() != nil
 	}
 	return query.Limits{
 		Reserve: t.holdMemory, OutputBytes: t.env.outputBytesMax(), RowBytes: t.env.rowBytesMax(), Expired: expired,
