@@ -18,12 +18,7 @@ func keyedRows(w *world) {
 	s := w.main
 	s.do("POST", "/broker/topics", fmt.Sprintf(`{"name":%q,"partitions":%d,"compact":true}`, topic, 2+rand.N(7)))
 	s.do("POST", "/broker/topics/"+topic+"/compaction", `{"compact":true,"min_lag_ms":3600000}`)
-	w.await("the cluster's version", func() error {
-		if n := s.leader(); n != nil {
-			return n.server.Broker().Require(raftlog.VersionDeadlines)
-		}
-		return broker.ErrNotLeader
-	})
+	s.awaitVersion()
 	s.do("POST", "/broker/pipelines",
 		fmt.Sprintf(`{"name":"keyed","into":%q,"sql":"SELECT n AS _key, n, text FROM orders"}`, topic))
 	s.watchGrowth("keyed-rows", topic)
@@ -42,5 +37,15 @@ func keyedRows(w *world) {
 			return err
 		}
 		return w.orders.deliveredOnce(counts)
+	})
+}
+
+// awaitVersion waits until pipelines may write to all partitions of a compacted topic.
+func (s *site) awaitVersion() {
+	s.await("the cluster's version", func() error {
+		if n := s.leader(); n != nil {
+			return n.server.Broker().Require(raftlog.VersionDeadlines)
+		}
+		return broker.ErrNotLeader
 	})
 }

@@ -96,9 +96,10 @@ func compact(w *world) {
 		w.create("split", splitPartitions, compacted, "")
 		w.setCompaction("split", `true,"tombstone_ms":1500,"max_lag_ms":10000`)
 		w.followed = []string{"table"}
+		w.filterTable("split")
 	}, func(w *writer) {
 		switch n := rand.N(100); {
-		case n < 12:
+		case n < 20:
 			w.atomic(w.changeSplitRow())
 		case n < 50:
 			w.atomic(w.changeRow(), w.changeRow())

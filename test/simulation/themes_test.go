@@ -56,7 +56,7 @@ var (
 var streamProcessing = theme{
 	name: "pipelines", nodes: []int{1, 1, 3},
 	subject: "windows outer-join devices meters rankings",
-	work:    "windows outer-join devices meters rankings keyed-rows",
+	work:    "windows outer-join devices meters rankings keyed-rows compaction",
 	faults: "kill power blackout stop transfer isolate clock full-disk slow-disk checkpoint restore overflow " +
 		"crowded-pipelines",
 }
