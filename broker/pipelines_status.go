@@ -140,6 +140,7 @@ func (r *pipelines) status(of *engine.Pipeline) PipelineStatus {
 		s.StateBytes = sum.StateBytes
 		if s.Counts == nil {
 			s.Counts = &eval.Counts{Counts: query.Counts{Scanned: sum.Scanned, Skipped: sum.Skipped, Late: sum.Late}}
+			s.Counts.FirstSkipped = make([]query.Skip, len(spec.Inputs))
 		}
 	}
 	for i := range spec.Inputs {

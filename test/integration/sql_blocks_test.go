@@ -109,6 +109,22 @@ func TestAPipelineReadsThreeTopics(t *testing.T) {
 	p.awaitRows("SELECT list(id ORDER BY id) AS ids FROM united", `{"ids":[1,2,3,10,20,40,100,500]}`)
 }
 
+// Its counts then come from the log, which has no first skipped message.
+func TestAJoinIsDescribedWhileItIsNotInMemory(t *testing.T) {
+	t.Parallel()
+	s := startSingle(t, servertest.Options{})
+	p := patternTest{t, s.Addr, "dev"}
+	p.put("a", `{"id":1}`)
+	p.sql("CREATE PIPELINE j INTO joined AS SELECT a.id FROM a JOIN a b ON b.id = a.id "+
+		"AND b._time BETWEEN a._time AND a._time + INTERVAL 1 SECOND", `"ok":true`)
+	p.awaitRows("SELECT * FROM joined", `{"id":1}`)
+	p.do("POST /broker/pipelines/j/pause", `"ok":true`)
+	p.awaitText("GET /broker/pipelines/j", `"memory_bytes":0`)
+	s.crash()
+	p.addr = s.Addr
+	p.do("GET /broker/pipelines/j", `"scanned":2`)
+}
+
 func TestSQLReadsHeaders(t *testing.T) {
 	t.Parallel()
 	s := startSingle(t, servertest.Options{})
