@@ -15,8 +15,10 @@ const (
 	keysInBatch    = 5000
 	keyQueries     = 2000
 	ordersToLookUp = 20_000
-	restChecks     = 4 // a second
 	sharers        = 10
+
+	restSpan = 12 * time.Second
+	restCPU  = 200 * time.Millisecond
 )
 
 func (s *servers) fillTable(keys int) {
@@ -65,12 +67,10 @@ func (c *config) lookups() error {
 	orders := ordersToLookUp / c.shrink
 	return limited.withServers(1, func(s *servers) {
 		s.fillTable(keys)
-		for quiet := 0; quiet < 12*restChecks/c.shrink && s.err == nil; quiet++ { // compaction looks at it once
-			if s.cpuDuring(func() { time.Sleep(time.Second / restChecks) }) > time.Second/restChecks/50 {
-				quiet = 0
-			}
-		}
+		rest := func() { s.ok(procfs.AwaitRest(s.Nodes[0].Process().Pid(), restCPU, restSpan/time.Duration(c.shrink))) }
+		rest() // compaction looks at the topic once
 		first := s.cpuDuring(func() { s.queryKey(0) })
+		rest() // the collector follows the new index
 		later := s.cpuDuring(func() {
 			for range queries {
 				s.queryKey(rand.IntN(keys))
