@@ -63,10 +63,18 @@ func (e *evaluator) evaluate(m *Message) (verdict, error) {
 		e.noteTombstone()
 		return unmatched, nil
 	}
-	if e.why = e.read(m); e.why != nil {
+	if e.sql != nil {
+		e.why = e.sql.read(e.decoder, m)
+	} else {
+		e.why = e.read(m)
+	}
+	if e.why != nil {
 		return skipped, nil
 	}
-	err := e.take()
+	err := e.stages.take()
+	if err != nil {
+		err = e.skipAtLimit(err)
+	}
 	what := e.verdict()
 	if e.sql != nil {
 		e.sql.watchMessage(what != unmatched)
@@ -78,15 +86,15 @@ func (e *evaluator) evaluate(m *Message) (verdict, error) {
 func (e *evaluator) evaluatePair(p *pair) error {
 	e.taken, e.why = 0, nil
 	e.sql.readPair(p)
-	err := e.take()
+	err := e.skipAtLimit(e.stages.take())
 	if e.why != nil && !isUnnestLimit(e.why) { // its messages may be in other rows, so they are not skipped
 		e.sql.counts.noteUnusable(e.sql.WindowTime)
 	}
 	return err
 }
 
-func (e *evaluator) take() error {
-	err := e.stages.take()
+// skipAtLimit turns a limit of UNNEST into a reason to skip, and returns any other error.
+func (e *evaluator) skipAtLimit(err error) error {
 	if isUnnestLimit(err) {
 		e.why = err
 		return nil
@@ -112,11 +120,8 @@ func (e *evaluator) noteTombstone() {
 	}
 }
 
-// read fills the slots of a message.
+// read fills the slots of a message in the JSON form.
 func (e *evaluator) read(m *Message) error {
-	if e.sql != nil {
-		return e.sql.read(e.decoder, m)
-	}
 	if err := e.decoder.Decode(m.Value, e.values); err != nil {
 		clear(e.values)
 		return err

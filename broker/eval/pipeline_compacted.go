@@ -54,9 +54,9 @@ func (p *Plan) whyKeepsStaleRows() string {
 	return ""
 }
 
-// deleteStaleRow follows a message that has made no row. An earlier one of its key may have.
+// deleteStaleRow follows a message of a compacted topic that has made no row. An earlier one of its key may have.
 func (r *Executor) deleteStaleRow(c *pipeCursor) error {
-	if !c.compacted || !r.keepsKeys || r.message.Tombstone || !r.passesTombstones() {
+	if !r.keepsKeys || r.message.Tombstone || !r.passesTombstones() {
 		return nil
 	}
 	m := r.message
@@ -76,10 +76,10 @@ func (c *pipeCursor) rankAsStored() mergeRank {
 	return rank
 }
 
-// awaitsEarlierFrames reports whether c's message has to wait, because an earlier one of its key may not be visible in
-// another partition yet. It then arranges to look again.
+// awaitsEarlierFrames reports whether a message of a compacted topic has to wait, because an earlier one of its key may
+// not be visible in another partition yet. It then arranges to look again.
 func (r *Executor) awaitsEarlierFrames(s *pipeSource, c *pipeCursor) bool {
-	if ms := c.head().frameMs; !c.compacted || len(s.cursors) == 1 || ms <= r.visibleBeforeMs || ms > r.clockMs {
+	if ms := c.head().frameMs; len(s.cursors) == 1 || ms <= r.visibleBeforeMs || ms > r.clockMs {
 		return false
 	}
 	r.retry(netpoll.Now() + int64(pipeVisiblePollInterval))

@@ -197,7 +197,7 @@ func (r *Executor) first(source int) *pipeCursor {
 	} else {
 		s.held = r.windows != nil && len(s.cursors) > 1 && r.awaitsPartitions(s, c)
 	}
-	s.held = s.held || r.awaitsEarlierFrames(s, c)
+	s.held = s.held || (c.compacted && r.awaitsEarlierFrames(s, c))
 	if s.held {
 		return nil
 	}

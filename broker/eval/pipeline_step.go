@@ -272,10 +272,13 @@ func (r *Executor) push(c *pipeCursor, action journalAction) (late, skipped bool
 		r.takenWork += r.metered.TakeWork(int(c.source))
 	}
 	late, why := r.op.Dropped()
-	if why = cmp.Or(why, r.unwritable); why != nil && r.windows == nil { // a part of its rows would look like all
+	if why == nil {
+		why = r.unwritable
+	}
+	if why != nil && r.windows == nil { // a part of its rows would look like all
 		r.rows, r.arena = r.rows[:rows], r.arena[:arena]
 	}
-	if err == nil && (why != nil || r.emitted == emitted) && !r.pending() {
+	if c.compacted && err == nil && (why != nil || r.emitted == emitted) && !r.pending() {
 		err = r.deleteStaleRow(c)
 	}
 	if late {
