@@ -309,7 +309,7 @@ func (r *Executor) follow() error {
 	if spec.Revision == r.revision {
 		return nil
 	}
-	if spec.Discarded > r.revision {
+	if r.discardsAfter(r.revision) {
 		if r.overdue() { // a rebuild takes those rows for written
 			return nil
 		}

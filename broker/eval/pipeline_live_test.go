@@ -177,3 +177,22 @@ func TestAReplacementKeepsTheGroupsOfATableOrIsRefused(t *testing.T) {
 		}
 	}
 }
+
+// No request can discard them, but a repair does so when it has lost a replacement.
+func TestARepairDiscardsNoGroupsOfATable(t *testing.T) {
+	for _, saved := range []bool{false, true} {
+		f := newStore(t, 1, "l")
+		s := f.liveTable("", "SELECT count(*) AS n FROM l", "l")
+		f.produceTo("l", 0, timed(0, 5)...)
+		s.steps(true)
+		s.mustSave = saved
+		s.steps(true)
+		s.update(engine.PipelineUpdate{Text: s.pipe.Spec().Text, Discard: true})
+		s.restart()
+		f.produceTo("l", 0, timed(5, 6)...)
+		s.steps(true)
+		if s.table["all"] != `{"n":6}` {
+			t.Errorf("saved is %v: %v", saved, s.table)
+		}
+	}
+}

@@ -57,7 +57,17 @@ func (r *Executor) recoverSome() error {
 
 // discards reports whether the state in the log is of no further use.
 func (r *Executor) discards() bool {
-	return r.recovery != nil && r.pipe.Spec().Discarded > r.recovery.Summary.Revision
+	return r.recovery != nil && r.discardsAfter(r.recovery.Summary.Revision)
+}
+
+// discardsAfter reports whether a later revision has given up the state. A repair says so when it has lost a
+// replacement, but every definition of a live table can adopt its groups, and nothing could rebuild them.
+func (r *Executor) discardsAfter(revision uint32) bool {
+	if r.pipe.Spec().Discarded <= revision {
+		return false
+	}
+	plan, err := ReadPlan(r.pipe.Spec().Text)
+	return err != nil || !plan.Live()
 }
 
 // remembersNothing reports whether the pipeline's positions are all that it needs to go on.
