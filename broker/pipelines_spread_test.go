@@ -144,6 +144,17 @@ func TestAPipelineFromBeforeTheUpgradeKeepsItsPartition(t *testing.T) {
 	f.expectRows(out, 100, func(int) uint32 { return 0 })
 }
 
+func TestRowsFollowTheirKeysWhileCompactionIsOff(t *testing.T) {
+	f := newFixture(t, 2)
+	src, out := f.table(eval.Definition{SQL: keyedRows})
+	testkit.Must(t, f.call().SetCompaction("out", func(c *engine.Compaction) error {
+		c.On = false
+		return nil
+	}))
+	testkit.Must(t, <-f.append(src, numbered(0, 50)...))
+	f.expectRows(out, 50, partitionOfKey)
+}
+
 func TestAStepThatARoundRefusesIsWrittenLater(t *testing.T) {
 	t.Parallel()
 	var full atomic.Bool

@@ -82,7 +82,7 @@ type PipelineSpec struct {
 	Name   string          // ValidName
 	Text   []byte          // what it does, for those who run it
 	Into   record.Stream   // has its steps, and its rows unless those follow their keys
-	ByKey  bool            // they do while Into is compacted. It never changes, or a key would be in two partitions
+	ByKey  bool            // they do. It never changes, or a key would be in two partitions
 	Inputs []PipelineInput // one, or two of a join
 
 	DeadLetters record.Stream // zero: none

@@ -20,7 +20,7 @@ func (p *Plan) NamesPartition() bool {
 
 // shares divides rows among the output's partitions as a produce would. It returns nil if all go to the pipeline's own.
 func (r *Executor) shares(rows []record.Record) (all []Share) {
-	if !r.needsKeys || !r.pipe.Spec().ByKey || len(rows) == 0 {
+	if !r.pipe.Spec().ByKey || len(rows) == 0 {
 		return nil
 	}
 	t := r.env.Engine.TopicByID(r.pipe.Spec().Into.Topic)
