@@ -120,7 +120,8 @@ func pipelineWarnings(w *broker.PipelineWarning) (all []health.Problem) {
 			more = fmt.Sprintf("; ayder pipeline describe shows %d more", n-changesShownMax)
 		}
 		add(health.PipelineInput, "fix the producer, or change the pipeline (ayder pipeline replace); if the input is "+
-			"as it should be, replace the pipeline with --discard-windows, so that it learns anew what to expect",
+			"as it should be, replace the pipeline with --discard-windows, so that it learns anew what to expect; "+
+			"for a live table, add a comment to its statement instead",
 			"has other input than it needs: %s%s", strings.Join(w.Changes[:min(n, changesShownMax)], "; "), more)
 	}
 	if m := w.Memory; m.NearLimit && !w.Spec().Paused {

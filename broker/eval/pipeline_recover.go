@@ -32,7 +32,8 @@ type recovery struct {
 	found    []byte       // of the recordFound records since the last step
 }
 
-const adviceToDiscard = `replace the pipeline with "open_windows":"discard"`
+const adviceToDiscard = `replace the pipeline with "open_windows":"discard", unless it writes a live table: ` +
+	"for that, create another pipeline into a new topic"
 
 var errJournalDamaged = failPipe("its saved state is damaged or incomplete: " + adviceToDiscard)
 

@@ -277,3 +277,17 @@ func TestAChangeOfAPipelinesInputIsAProblemUntilItIsReplaced(t *testing.T) {
 	c.expect(200, `POST /broker/sql CREATE OR REPLACE PIPELINE hot INTO out AS SELECT * FROM "in" WHERE celsius > 80`)
 	awaitProblems(t, s.Addr)
 }
+
+// Its groups cannot be discarded, as the advice for other pipelines says.
+func TestALiveTableAcceptsAChangeOfItsInputByAComment(t *testing.T) {
+	s, c := startForPipelines(t, "in")
+	const create = `POST /broker/sql CREATE OR REPLACE PIPELINE hot INTO totals AS SELECT max(temp) FROM "in"`
+	c.expect(201, create)
+	lines := strings.Repeat(`{"temp":95}`+"\n", 100) + strings.Repeat(`{"celsius":95}`+"\n", 30)
+	_, err := c.Do("POST", "/broker/topics/in/produce-ndjson", []byte(lines))
+	testkit.Must(t, err)
+	awaitProblems(t, s.Addr, "pipeline_input single the pipeline hot has other input than it needs")
+	c.expectText(200, "GET /admin/problems", "for a live table, add a comment")
+	c.expect(200, create+" -- temp is optional")
+	awaitProblems(t, s.Addr)
+}
