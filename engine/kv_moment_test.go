@@ -26,8 +26,9 @@ func TestMomentsStayAsTheyWere(t *testing.T) {
 	shard, bucket := w.kvShard("ns")
 	var moments [4]*KVMoment
 	var want [len(moments)]map[string]KVEntry
-	for range 100 {
-		for range random.IntN(100) {
+	const rounds = 100
+	for range rounds {
+		for range random.IntN(kvEarlierMin / rounds) { // with more changes in all, the moments may be lost
 			key := fmt.Sprint(random.IntN(300))
 			if random.IntN(4) == 0 {
 				_, _ = w.kvDelete("ns", key, KVOptions{}) // it may not be there
