@@ -2,6 +2,7 @@ package aof
 
 import (
 	"slices"
+	"time"
 
 	"ayder/internal/record"
 	"ayder/internal/slow"
@@ -53,6 +54,21 @@ func (l *Log) Step() {
 // StepAllocator runs a step of the allocator alone.
 func (l *Log) StepAllocator() {
 	l.allocator.step()
+}
+
+// WhileZerosWait makes the log seem busy, and calls write until that wakes the zeroer.
+func (l *Log) WhileZerosWait(write func(end, zeroed int64)) {
+	z := &l.zeroer
+	z.untilIdle = func() time.Duration {
+		select {
+		case <-z.kicks:
+		default:
+		}
+		for len(z.kicks) == 0 {
+			write(l.pos, l.ready[0].unwritten)
+		}
+		return time.Hour
+	}
 }
 
 // Zeroing reports whether zeros are being written ahead of the log's end.
@@ -206,3 +222,6 @@ func (l *Log) Prepared() bool { return !l.allocator.spareWanted() && !l.zeroer.d
 
 // ZerosUnsynced reports whether a segment has zeros that wait for their sync.
 func (l *Log) ZerosUnsynced() bool { return l.queue.unsynced != nil }
+
+// ZeroChunkBytes is one write of zeros beside producers.
+const ZeroChunkBytes = zeroChunkBytes

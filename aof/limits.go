@@ -42,12 +42,14 @@ const (
 	spareChunkBytes    = 1 << 20              // while the spare is being made, and the most on an idle log
 	unindexedMin       = 2                    // full segments without a sidecar that may hold up the next spare
 	zerosFreeDivisor   = 16                   // no zeros are written with less than 1/n of a segment free
+	zerosDonePercent   = 80                   // of the active segment, by which the spare is to have all its zeros
 	indexLateDivisor   = 4                    // indexing no longer rests once 1/n of the next segment is full
 	dropsAtOnce        = pacing.FilesMax / 4  // segments that are removed before their space is awaited
 	shortSegments      = 4                    // space is short when so many no longer fit
 	scarceSegments     = 2                    // and then small gains are worth a rewrite
 	sweepStepBytes     = 256 << 10            // that a sweep reads between two pauses
 	sweepWholeDivisor  = 4                    // it reads all of a file if 1/n of it is wanted
+	prefaultFrameBytes = 32 << 10             // from which a frame has pages made ready for the next ones
 	prefaultAheadBytes = 1 << 20              // of the log's end
 	prefaultStepBytes  = 256 << 10            // that get their pages at once
 	reclaimLogEvery    = time.Minute          // while one unfinished pass follows another

@@ -37,7 +37,9 @@ func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 	l.files.sidecarsMax = o.sidecarsMax
 	l.files.stripes.limit, l.files.pacedStripes.limit = o.stripeCacheBytes()
 	l.allocator = allocator{worker: newWorker(), l: l}
-	l.zeroer = zeroer{worker: newWorker(), l: l, unsynced: unsyncedZeros{worker: newWorker(), l: l}}
+	l.zeroer = zeroer{
+		worker: newWorker(), l: l, unsynced: unsyncedZeros{worker: newWorker(), l: l}, untilIdle: l.budget.UntilIdle,
+	}
 	l.prefaulter = prefaulter{worker: newWorker(), l: l}
 	l.indexer = indexer{worker: newWorker(), announcer: newWorker(), l: l}
 	l.checkpoints = checkpoints{l: l, valid: map[uint64]bool{o.ReplayAfter: true}} // the caller has loaded it

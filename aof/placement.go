@@ -53,7 +53,7 @@ func (l *Log) place(n int64, timeMs uint64) placement {
 	l.pos = pos + n
 	l.active.Note(l.last, pos, l.pos, l.timeMs)
 	l.space.recount()
-	l.prefaulter.notePlaced()
+	l.prefaulter.notePlaced(n)
 	// under the lock: the next frame may be copied there before this one
 	clear(l.active.img.Load().mem[l.pos:disk.BlockUp(l.pos)])
 	return placement{l.active, pos, l.enqueue(pos).number, l.last, l.timeMs, l.durable.Load(), skipped}

@@ -18,9 +18,10 @@ type prefaulter struct {
 // noteRoll says that another segment has become the active one. Under Log.mu.
 func (p *prefaulter) noteRoll() { p.dueAt = 0 }
 
-// notePlaced is called for each frame. Under Log.mu.
-func (p *prefaulter) notePlaced() {
-	if p.l.pos >= p.dueAt {
+// notePlaced is called for each frame. Small ones take their few pages themselves: a step would hold up many of them
+// whenever it shares their core. Under Log.mu.
+func (p *prefaulter) notePlaced(frameBytes int64) {
+	if frameBytes >= prefaultFrameBytes && p.l.pos >= p.dueAt {
 		p.dueAt = math.MaxInt64
 		p.kick()
 	}

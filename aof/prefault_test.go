@@ -33,3 +33,12 @@ func TestPagesAreReadyAheadOfTheWriters(t *testing.T) {
 		t.Errorf("it was woken %d times", wakes)
 	}
 }
+
+func TestSmallFramesTakeTheirOwnPages(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	for range 100 {
+		r.put(smallFrame)
+		mustEqual(t, r.log.StepPrefaulter(), false)
+	}
+}

@@ -42,6 +42,15 @@ func (w *worker) loop(step func() time.Duration) {
 	}
 }
 
+// sleep is for a long step. A kick ends it early, and so does stopAndWait.
+func (w *worker) sleep(d time.Duration) {
+	select {
+	case <-w.stop:
+	case <-w.kicks:
+	case <-time.After(d):
+	}
+}
+
 // stopAndWait ends the goroutine after the step it is in. It may be called when none was started.
 func (w *worker) stopAndWait() {
 	if w.stop == nil {

@@ -13,16 +13,20 @@ import (
 // The first write to a block that is merely allocated also changes the file's metadata, which doubles the latency of a
 // small commit. Zeros written ahead avoid that, but double the bytes. So they are written only while commits are small,
 // and only with the disk time that the budget has left: they have no quota, and a spare is usable without them.
+// Beside producers, a spare gets them only a little faster than the active segment fills. All at once, they would delay
+// most commits of a few seconds.
 //
 // A commit that catches up with a write of zeros waits for that one write (writeQueue.begin).
 type zeroer struct {
 	worker
-	l        *Log
-	unsynced unsyncedZeros
+	l         *Log
+	unsynced  unsyncedZeros
+	untilIdle func() time.Duration // that of the budget, except in a test
 
 	// Under Log.mu.
 	largeCommitExcess int64 // bytes by which recent commits have exceeded Options.largeCommitBytes
 	pending           bool  // some zeros were left out, and are due when largeCommitExcess is 0
+	dueAt             int64 // the position in the active segment that it waits for; 0: none
 
 	grown int64 // bytes appended to the log during the last write of zeros; under Log.maintenance
 }
@@ -31,8 +35,8 @@ type zeroer struct {
 // as would pay for a segment of them. Under Log.mu.
 func (z *zeroer) noteCommitSize(bytes int64) {
 	z.largeCommitExcess = min(max(z.largeCommitExcess+bytes-z.l.o.largeCommitBytes, 0), z.l.o.SegmentBytes)
-	if z.largeCommitExcess == 0 && z.pending {
-		z.pending = false
+	if (z.largeCommitExcess == 0 && z.pending) || (z.dueAt > 0 && z.l.pos >= z.dueAt) {
+		z.pending, z.dueAt = false, 0
 		z.kick()
 	}
 }
@@ -47,10 +51,15 @@ func (z *zeroer) step() (again time.Duration) {
 		return allocatorRetry
 	}
 	defer free()
-	job := z.l.budget.Begin(slow.NewSegment)
-	defer job.End()
+	job := z.l.budget.Job(slow.NewSegment)
 	defer z.unsynced.sync()
 	for err == nil && z.due() {
+		if z.early() {
+			if wait := z.untilIdle(); wait > 0 { // An idle log gets them at once.
+				z.sleep(wait)
+				continue
+			}
+		}
 		chunk := zeros[:zeroChunkBytes]
 		if b := z.l.budget; b.Idle() {
 			chunk = zeros[:min(b.PieceBytes(), spareChunkBytes)]
@@ -59,6 +68,22 @@ func (z *zeroer) step() (again time.Duration) {
 		err = job.Piece(int64(len(chunk)), func() error { return z.write(chunk) })
 	}
 	return 0
+}
+
+// early reports that the next zeros can wait. The commit that makes them due then kicks the worker.
+func (z *zeroer) early() bool {
+	l := z.l
+	l.maintenance.Lock()
+	defer l.maintenance.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s, from := z.next()
+	dueAt := from * zerosDonePercent / 100
+	if s == nil || s == l.active || l.pos >= dueAt {
+		return false
+	}
+	z.dueAt = dueAt
+	return true
 }
 
 func (z *zeroer) due() bool {
@@ -86,6 +111,7 @@ func (z *zeroer) write(zeros []byte) error {
 		return nil
 	}
 	defer l.unblockCommit(&l.queue.zeroing)
+	defer l.o.Slow.Begin(slow.NewSegment).End()
 	to, before := min(from+int64(len(zeros)), s.Size), l.growth()
 	err := z.unsynced.write(s, zeros[:to-from], from)
 	if NoSpace(err) && l.allocator.withdrawSpare(s) {

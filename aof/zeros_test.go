@@ -203,6 +203,31 @@ func TestASparesZerosShareOneSync(t *testing.T) {
 	mustEqual(t, r.fs.Traffic().Syncs-before, 1)
 }
 
+func TestBesideProducersASparesZerosKeepPaceWithTheLog(t *testing.T) {
+	const segment, chunk = 16 * aof.ZeroChunkBytes, aof.ZeroChunkBytes
+	r := newRig(t, func(o *aof.Options) { o.SegmentBytes = segment })
+	r.put(smallFrame)
+	r.log.Step()
+	mustEqual(t, r.log.Roll(), true)
+	r.log.StepIndexer()
+	r.log.StepAllocator()
+	var last int64
+	r.log.WhileZerosWait(func(end, zeroed int64) {
+		if zeroed < end || zeroed > end*5/4+2*chunk {
+			t.Fatalf("the log ends at %d, and the spare has zeros up to %d", end, zeroed)
+		}
+		last = end
+		r.put(3000)
+	})
+	before := r.fs.Traffic().Syncs
+	r.log.Step()
+	mustEqual(t, r.log.Prepared(), true)
+	mustEqual(t, r.fs.Traffic().Syncs-before, 1)
+	if last < segment*2/3 || last > segment*4/5 {
+		t.Errorf("the last zeros have waited for byte %d of %d", last, segment)
+	}
+}
+
 func TestAFailedSyncOfZerosStopsTheLog(t *testing.T) {
 	r := newRig(t, byCommitSize)
 	r.fill(3, largeFrame)

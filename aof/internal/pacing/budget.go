@@ -121,6 +121,14 @@ func (b *Budget) Idle() bool {
 	return b.lifted.Load() || last == 0 || (b.now()-last >= QuietAfter && !b.o.Writing())
 }
 
+// UntilIdle is 0 if the log is idle, and otherwise the time after which it may be.
+func (b *Budget) UntilIdle() time.Duration {
+	if b.Idle() {
+		return 0
+	}
+	return max(time.Duration(b.commitAt.Load())+QuietAfter-b.now(), restPoll)
+}
+
 // PieceBytes is the size of the next piece, in whole blocks.
 func (b *Budget) PieceBytes() int64 {
 	if b.Idle() {
