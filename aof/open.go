@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"time"
 
 	"ayder/aof/internal/expand"
 	"ayder/aof/internal/format"
@@ -39,6 +40,9 @@ func Open(o Options, apply func(record.Frame) error) (*Log, error) {
 	l.allocator = allocator{worker: newWorker(), l: l}
 	l.zeroer = zeroer{
 		worker: newWorker(), l: l, unsynced: unsyncedZeros{worker: newWorker(), l: l}, untilIdle: l.budget.UntilIdle,
+	}
+	if o.manual {
+		l.zeroer.untilIdle = func() time.Duration { return 0 }
 	}
 	l.prefaulter = prefaulter{worker: newWorker(), l: l}
 	l.indexer = indexer{worker: newWorker(), announcer: newWorker(), l: l}

@@ -21,7 +21,7 @@ type zeroer struct {
 	worker
 	l         *Log
 	unsynced  unsyncedZeros
-	untilIdle func() time.Duration // that of the budget, except in a test
+	untilIdle func() time.Duration // that of the budget, except under a test's hand
 
 	// Under Log.mu.
 	largeCommitExcess int64 // bytes by which recent commits have exceeded Options.largeCommitBytes
