@@ -9,7 +9,7 @@
 # measures. With other programs it starts anew, and the earlier run.json becomes run.json.old.
 #
 #   PARTS     by default those of BENCHMARKS.md:
-#               single writes: http produce cluster
+#               single writes: http tail produce cluster
 #               realistic traffic: shapes (or clients)
 #               on emulated disks, as root and with libfuse3-dev: load zones
 #               failovers, as root: pauses
@@ -22,7 +22,7 @@
 #   EXTRAS    if set, adds evio, busy polling, mTLS and write concerns
 #   ROUNDS    rounds (as planned in bench/suite/parts.go)
 #   DUR       the length of a measurement (1s; wrk takes whole seconds); http takes 60 times as long, load 15,
-#             zones and delivery 5, and shapes 3
+#             zones and delivery 5, tail 4, and shapes 3
 #   REPEAT_FOR  each part's time for repeating measurements that the host has disturbed (1m)
 #   WARMUP    before a measurement (300ms), PAUSE after it (50ms)
 #   CALM      how long a cluster's files must be unchanged before it is measured (200ms)

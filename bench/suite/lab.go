@@ -226,6 +226,19 @@ func (l *lab) firstAddr(server string) string {
 	return l.servers[server].Addr
 }
 
+// leaderOf is a single server, or the node that leads a cluster of Ayder.
+func (l *lab) leaderOf(server string) (*peers.Process, error) {
+	g := l.groups[server]
+	if g == nil {
+		return l.servers[server], nil
+	}
+	leader, _, err := g.leader(l.ctx)
+	if err != nil {
+		return nil, err
+	}
+	return process(leader), nil
+}
+
 // dataDirs hold all data of a server that runs.
 func (l *lab) dataDirs(server string) []string {
 	if l.zones != nil {

@@ -40,7 +40,8 @@ func (r record) render(w io.Writer) error {
 		return strings.TrimSpace(b.String())
 	}
 	durations := map[string]float64{
-		httpPart: httpDurations, loadPart: loadDurations, shapesPart: shapesDurations, "cluster": 1,
+		httpPart: httpDurations, tailPart: tailDurations, loadPart: loadDurations, shapesPart: shapesDurations,
+		"cluster": 1,
 	}
 	pause := func(fault, client string) string {
 		name := pauseFact(fault, client)
@@ -57,6 +58,7 @@ func (r record) render(w io.Writer) error {
 		"losses":       func() string { return text(reportLosses) },
 		"amendments":   r.amendments,
 		"emulation":    func() any { return emulation },
+		"quietP99":     func() string { return millis(quietP99Micros) },
 		"stealMax":     func() int { return stealPercentMax },
 		"ownStealMax":  func() int { return ownDiskStealPercentMax },
 		"compilingMax": func() int { return compilingPercentMax },

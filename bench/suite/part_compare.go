@@ -150,13 +150,9 @@ func (c comparison) reportRates(l *lab, b *strings.Builder) {
 
 func (c comparison) runTails(l *lab) error {
 	return c.alternate(l, func(server string, round int) error {
-		node := l.servers[server]
-		if g := l.groups[server]; g != nil {
-			leader, _, err := g.leader(l.ctx)
-			if err != nil {
-				return err
-			}
-			node = process(leader)
+		node, err := l.leaderOf(server)
+		if err != nil {
+			return err
 		}
 		if err := errors.Join(fillOrders(node.Addr), l.awaitIdleFiles(l.dirs[server])); err != nil {
 			return err

@@ -20,6 +20,7 @@ type part struct {
 func parts() []part {
 	return slices.Concat([]part{
 		{httpPart, "Single HTTP writes", httpAbout, runHTTP, reportHTTP},
+		{tailPart, "The tail beside a minimal server", tailAbout, runTail, reportTail},
 		{loadPart, "Latency under load", loadAbout, runLoad, reportLoad},
 		{shapesPart, "Shapes of traffic", shapesAbout, runShapes, reportShapes},
 		{threeZones.part, "Delivery, three emulated zones", deliveryAbout, runZones, reportZones},
@@ -46,6 +47,7 @@ type step struct {
 // pagePlan measures BENCHMARKS.md.
 var pagePlan = []step{
 	{httpPart, 3},
+	{tailPart, 13},
 	{loadPart, 1},
 	{shapesPart, 3},
 	{threeZones.part, 3},

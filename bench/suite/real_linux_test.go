@@ -124,6 +124,17 @@ func TestRealDelivery(t *testing.T) {
 	}
 }
 
+func TestRealTail(t *testing.T) {
+	l := deliveryLab(t, 2)
+	l.floor, l.floorMiB = l.tools+"/floor", 1
+	build(t, "cc", "-std=c23", "-o", l.floor, "../floor/floor.c")
+	p, _ := findPart(tailPart)
+	testkit.Must(t, l.runPart(p))
+	if want := 2 * 2 * len(tailCases); len(l.runs) != want {
+		t.Errorf("%d turns, want %d", len(l.runs), want)
+	}
+}
+
 // TestRealShapes relies on the load generator, which fails unless all messages arrive.
 func TestRealShapes(t *testing.T) {
 	l := deliveryLab(t, 1)
