@@ -36,7 +36,7 @@ func startDuckDB(python string) (*duckDB, error) {
 
 // ask returns the rows of a statement, and the CPU time that it has taken. After an error, close tells the reason.
 func (d *duckDB) ask(statement string) ([]row, time.Duration, error) {
-	if _, err := fmt.Fprintln(d.in, statement); err != nil {
+	if err := json.NewEncoder(d.in).Encode(statement); err != nil {
 		return nil, 0, err
 	}
 	var r struct {
@@ -45,6 +45,26 @@ func (d *duckDB) ask(statement string) ([]row, time.Duration, error) {
 	}
 	err := d.out.Decode(&r)
 	return r.Rows, r.Ns, err
+}
+
+func (d *duckDB) version() (string, error) {
+	rows, _, err := d.ask("SELECT ltrim(version(), 'v') AS version")
+	if err != nil {
+		return "", err
+	}
+	return fmt.Sprint(rows[0]["version"]), nil
+}
+
+// contender reads the topics from their files in dir.
+func (d *duckDB) contender(topics []*topic, dir string, rounds int) contender {
+	return contender{duckDBName, rounds, func(st statement) ([]row, time.Duration, error) {
+		for _, t := range topics {
+			if _, _, err := d.ask(t.view(dir, st.duckDB)); err != nil {
+				return nil, 0, err
+			}
+		}
+		return d.ask(st.duckDB)
+	}}
 }
 
 func (d *duckDB) close() error {

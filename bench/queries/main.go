@@ -4,12 +4,10 @@
 //
 // Without a part it runs both:
 //
-//	cpu        a filter and a grouping over three shapes of JSON, by the server and by DuckDB, in turns
-//	producers  the latency of synced writes, alone and beside queries; with -old also that of another build
+//	cpu        the statements of tuned.sql and untuned.sql, by the server and by DuckDB, in turns; see README.md
+//	producers  the latency of synced writes, alone and beside queries
 //
-// The server gets the messages in batches, stores them as it does by default, and is charged with all its CPU time.
-// There are more of them than its cache of decompressed batches holds. DuckDB reads the same lines from a plain file in
-// the page cache, with one thread. It needs the Python package duckdb.
+// With -old, both also measure another build. DuckDB needs the Python package duckdb.
 package main
 
 import (
@@ -18,6 +16,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"ayder/bench/result"
@@ -30,6 +29,11 @@ type config struct {
 	ayder, old, python, dir string
 	flags                   []string // of ayder
 	rounds, shrink          int
+
+	// Of the part cpu.
+	statements     []statement
+	also           []string // variants
+	page, profiles string
 
 	out   io.Writer
 	facts result.Facts
@@ -49,14 +53,21 @@ func run(args []string, out io.Writer) (err error) {
 	f.StringVar(&c.old, "old", "", "another build of the server, which takes turns with it")
 	f.StringVar(&c.python, "python", "python3", "a Python that has the package duckdb; empty leaves DuckDB out")
 	f.StringVar(&c.dir, "dir", "", "where the data goes; the temporary directory if not given")
-	f.IntVar(&c.rounds, "rounds", 7, "of which the median is shown")
+	f.IntVar(&c.rounds, "rounds", 5, "of which the median is shown")
 	f.IntVar(&c.shrink, "shrink", 1, "divides all sizes and durations")
+	f.StringVar(&c.page, "page", "", "`file` for the page with the tables of cpu")
+	f.StringVar(&c.profiles, "profiles", "", "`directory` for a CPU profile of each statement on each server")
+	only := f.String("only", "", "`names` of statements, or tuned or untuned, with commas between them")
+	also := f.String("also", "Avro,Protobuf,compressed,evicted", "the servers besides that with recent JSON")
 	flags := f.String("args", "", "flags for the servers")
 	file := f.String("json", "", "`file` for the figures")
 	if err := f.Parse(args); err != nil {
 		return err
 	}
 	c.flags = strings.Fields(*flags)
+	if err := c.choose(*only, *also); err != nil {
+		return err
+	}
 	chosen := f.Args()
 	if len(chosen) == 0 {
 		chosen = []string{"cpu", "producers"}
@@ -84,6 +95,22 @@ func run(args []string, out io.Writer) (err error) {
 		}
 	}
 	return c.facts.Save(*file)
+}
+
+// choose takes the lists of the flags -only and -also.
+func (c *config) choose(only, also string) (err error) {
+	isComma := func(r rune) bool { return r == ',' }
+	c.also = strings.FieldsFunc(also, isComma)
+	for _, name := range c.also {
+		if !slices.ContainsFunc(variants[1:], func(v variant) bool { return v.name == name }) {
+			return fmt.Errorf("%q is none of Avro, Protobuf, compressed and evicted", name)
+		}
+	}
+	if c.page != "" && c.python == "" {
+		return errors.New("the page needs DuckDB")
+	}
+	c.statements, err = chooseStatements(strings.FieldsFunc(only, isComma))
+	return err
 }
 
 // printRow prints a row of a Markdown table.

@@ -6,65 +6,63 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strings"
+	"time"
 )
 
-// row is a row of a result. The JSON form nests its groups and measures, and repeats the group as "key".
+// row is a row of a result.
 type row map[string]any
 
-// cells returns the row's values, ordered by the last names of their fields.
-func (r row) cells() []any {
-	flat := map[string]any{}
-	var add func(map[string]any)
-	add = func(members map[string]any) {
-		for name, v := range members {
-			if inner, nested := v.(map[string]any); nested {
-				add(inner)
-			} else {
-				flat[name[strings.LastIndexByte(name, '.')+1:]] = v
-			}
+// sorted returns the rows in order, each with its values in the order of their names.
+func sorted(rows []row, compare func(a, b []any) int) (all [][]any) {
+	for _, r := range rows {
+		var cells []any
+		for _, name := range slices.Sorted(maps.Keys(r)) {
+			cells = append(cells, normalized(r[name]))
 		}
+		all = append(all, cells)
 	}
-	add(r)
-	delete(flat, "key")
-	var cells []any
-	for _, name := range slices.Sorted(maps.Keys(flat)) {
-		cells = append(cells, flat[name])
-	}
-	return cells
+	slices.SortFunc(all, compare)
+	return all
 }
 
-// compareCells takes numbers for equal if they differ only by rounding, because DuckDB sums doubles.
-func compareCells(a, b any) int {
+// normalized returns a number as it is, and anything else as text. Times get one spelling.
+func normalized(cell any) any {
+	switch v := cell.(type) {
+	case float64:
+		return v
+	case string:
+		if t, err := time.Parse(time.RFC3339Nano, v); err == nil {
+			return t.String()
+		}
+	}
+	return fmt.Sprintf("%#v", cell)
+}
+
+func compareCells(a, b any, tolerance float64) int {
 	x, isNumber := a.(float64)
 	y, bothAre := b.(float64)
 	switch {
-	case !isNumber || !bothAre:
-		return cmp.Compare(fmt.Sprintf("%#v", a), fmt.Sprintf("%#v", b))
-	case math.Abs(x-y) <= 1e-11*math.Abs(x):
+	case isNumber != bothAre:
+		return bit(bothAre) - bit(isNumber)
+	case !isNumber:
+		return cmp.Compare(a.(string), b.(string))
+	case math.Abs(x-y) <= tolerance*math.Abs(x):
 		return 0
 	}
 	return cmp.Compare(x, y)
 }
 
-func compareRows(a, b []any) int { return slices.CompareFunc(a, b, compareCells) }
-
-func sorted(rows []row) (all [][]any) {
-	for _, r := range rows {
-		all = append(all, r.cells())
-	}
-	slices.SortFunc(all, compareRows)
-	return all
-}
-
-// checkSame fails unless two results have the same rows, in any order.
-func checkSame(got, want []row) error {
+// checkSame fails unless two results have the same rows, in any order. Numbers may differ by that share of themselves.
+func checkSame(got, want []row, tolerance float64) error {
 	if len(got) != len(want) {
 		return fmt.Errorf("%d rows instead of %d", len(got), len(want))
 	}
-	wanted := sorted(want)
-	for i, cells := range sorted(got) {
-		if compareRows(cells, wanted[i]) != 0 {
+	compare := func(a, b []any) int {
+		return slices.CompareFunc(a, b, func(x, y any) int { return compareCells(x, y, tolerance) })
+	}
+	wanted := sorted(want, compare)
+	for i, cells := range sorted(got, compare) {
+		if compare(cells, wanted[i]) != 0 {
 			return fmt.Errorf("the row %v instead of %v", cells, wanted[i])
 		}
 	}

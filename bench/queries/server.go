@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"time"
 
 	"ayder/bench/procfs"
@@ -19,22 +20,39 @@ const (
 	timeoutMs  = 60_000
 )
 
+const otherBuild = "other build"
+
 // server is a build of ayder that is running.
 type server struct {
 	*proc.Server
-	name   string
+	variant
 	client *testkit.Client
 }
 
+// build is a program, and how it is to have the messages.
+type build struct {
+	variant
+	bin string
+}
+
 // withServers runs a measurement on a fresh server, which comes first, and on one of the other build if there is one.
-func (c *config) withServers(measure func([]*server) error) (err error) {
+func (c *config) withServers(measure func([]*server) error) error {
+	builds := []build{{variant{name: "Ayder"}, c.ayder}}
+	if c.old != "" {
+		builds = append(builds, build{variant{name: otherBuild}, c.old})
+	}
+	return c.withBuilds(builds, measure)
+}
+
+// withBuilds runs a measurement on a fresh server of each.
+func (c *config) withBuilds(builds []build, measure func([]*server) error) (err error) {
 	var servers []*server
-	for _, build := range [][2]string{{"Ayder", c.ayder}, {"other build", c.old}} {
-		if build[1] == "" {
-			continue
+	for _, b := range builds {
+		s := &server{variant: b.variant}
+		o := proc.Options{Bin: b.bin, Args: c.flags}
+		if b.flags != nil {
+			o.Args = slices.Concat(c.flags, b.flags(c.dir))
 		}
-		s := &server{name: build[0]}
-		o := proc.Options{Bin: build[1], Args: c.flags}
 		if o.Dir, err = os.MkdirTemp(c.dir, "data"); err != nil {
 			return err
 		}

@@ -1,0 +1,1 @@
+-- Statements that were written after tuning. Move one to tuned.sql if the server is changed for it.
