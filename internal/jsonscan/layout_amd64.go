@@ -16,7 +16,7 @@ const (
 var hasAVX2 = cpu.X86.HasAVX2 && cpu.X86.HasBMI1 && cpu.X86.HasBMI2
 
 // takeUsualSteps is takeStep in a loop, with 32 bytes at a time. It stops at the end of the message, or before a step
-// that does not match or has a rare value: an array, an object, an exponent, or one of the escapes \\, \b and \u.
+// that does not match or has a rare value: an array, an object, an exponent, or the escape \b.
 //
 // It loads bytes behind b, which never count, but only from the page in which b ends. It leaves long messages alone,
 // because the collector cannot interrupt assembly.

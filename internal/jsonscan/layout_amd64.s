@@ -10,7 +10,11 @@ DATA bytes<>+8(SB)/8, $0x2f6e000000000000
 // A quote, a backslash, the last control character, and what makes the digits the ten lowest signed bytes.
 DATA bytes<>+16(SB)/4, $0x501f5c22
 DATA bytes<>+20(SB)/1, $0x89 // the highest of those ten
-GLOBL bytes<>(SB), RODATA|NOPTR, $21
+
+// The bit of lower case, what makes a to f the six lowest signed bytes, and the highest of those.
+DATA bytes<>+21(SB)/1, $0x20
+DATA bytes<>+22(SB)/2, $0x851f
+GLOBL bytes<>(SB), RODATA|NOPTR, $24
 
 #define MESSAGE SI
 #define SIZE    DI
@@ -30,6 +34,9 @@ GLOBL bytes<>(SB), RODATA|NOPTR, $21
 #define CONTROLS    Y11
 #define DIGIT_SHIFT Y12
 #define NINES       Y13
+#define LOWER_CASE  Y5
+#define HEX_SHIFT   Y6
+#define SIXES       Y14
 
 // CLASSIFY loads the block at TO into Y0, and marks its quotes in Y1, backslashes in Y2 and control characters in Y3.
 #define CLASSIFY \
@@ -55,6 +62,9 @@ TEXT ·stepsAVX2(SB), NOSPLIT, $0-41
 	VPBROADCASTB   bytes<>+18(SB), CONTROLS
 	VPBROADCASTB   bytes<>+19(SB), DIGIT_SHIFT
 	VPBROADCASTB   bytes<>+20(SB), NINES
+	VPBROADCASTB   bytes<>+21(SB), LOWER_CASE
+	VPBROADCASTB   bytes<>+22(SB), HEX_SHIFT
+	VPBROADCASTB   bytes<>+23(SB), SIXES
 
 next:
 	MOVL    FIRST, STEP
@@ -187,10 +197,12 @@ block:
 	ANDNL     AX, R15, AX            // the quotes that are not escaped
 	JNZ       lastBlock
 	TESTL     CX, CX
-	JNZ       stop
+	JNZ       rare
 	ORL       R15, ESCAPED
 	SHRQ      $32, R15
 	ADDQ      $32, TO
+
+nextBlock:
 	CMPQ      TO, SIZE
 	JHI       stop
 	CLASSIFY
@@ -198,13 +210,37 @@ block:
 
 lastBlock:
 	TZCNTL  AX, AX
+	BZHIL   AX, CX, CX               // only what is before the quote counts
+	JNZ     rare
 	LEAQ    1(TO)(AX*1), TO
-	BZHIL   AX, R15, R15             // only what is before the quote counts
+	BZHIL   AX, R15, R15
 	ORL     R15, ESCAPED
 	SETNE   ESCAPED
-	BZHIL   AX, CX, CX
-	JZ      matched
-	JMP     stop
+	JMP     matched
+
+rare:
+	// The first of those bytes is a control character, or follows a backslash. The next block begins after its escape.
+	TZCNTL    CX, CX
+	MOVL      $1, ESCAPED
+	XORL      R15, R15
+	LEAQ      1(TO)(CX*1), TO
+	MOVBLZX   -1(MESSAGE)(TO*1), AX
+	CMPL      AX, $'\\'
+	JEQ       nextBlock
+	CMPL      AX, $'u'
+	JNE       stop
+	VMOVD     (MESSAGE)(TO*1), X0
+	VPADDB    Y0, DIGIT_SHIFT, Y1
+	VPCMPGTB  NINES, Y1, Y1          // the bytes that are no digits
+	VPOR      LOWER_CASE, Y0, Y0
+	VPADDB    Y0, HEX_SHIFT, Y0
+	VPCMPGTB  SIXES, Y0, Y0          // those that are none of a to f
+	VPAND     Y0, Y1, Y0
+	VMOVD     X0, AX
+	ADDQ      $4, TO
+	TESTL     AX, AX
+	JZ        nextBlock
+	JMP       stop
 
 noValue:
 	MOVQ FROM, TO

@@ -117,7 +117,10 @@ func layoutValues() []string {
 	values := slices.Clone(jsonTexts)
 	for n := range 70 {
 		x, digits := strings.Repeat("x", n), strings.Repeat("7", n)
-		for _, middle := range []string{``, `\"`, `\\`, `\\\"`, `\n\/`, `\b`, `\u00e9`, `\q`, `\`, "\n", "é", `"`} {
+		for _, middle := range []string{
+			``, `\"`, `\\`, `\\\"`, `\n\/`, `\b`, `\u00e9`, `\q`, `\`, "\n", "é", `"`,
+			`\uD83D\ude00`, `\u00e`, `\\u`, `\\\\`, `\\"`, `\u00e9\"`, "\\u00e9\n", `\u00e9\q`,
+		} {
 			values = append(values, `"`+x+middle+`"`, `"`+x+middle+x+`"`)
 		}
 		values = append(values, digits, "-"+digits, digits+".", digits+".5", "0."+digits, "-0"+digits, digits+"e1",
@@ -141,7 +144,7 @@ func TestLayoutTakesExactlyTheValidValues(t *testing.T) {
 
 func TestLayoutChecksEveryByte(t *testing.T) {
 	const text = `{"w":-10.5,"a_name_that_takes_more_than_a_step":[true,false,null,0],` +
-		`"p":{"w":"a string\twith \"escapes\" that takes more than a block"},"x":"y"}`
+		`"p":{"w":"a string\twith \"escapes\" that takes more than a block"},"x":"y\u0aF9\\"}`
 	l := learned(text)
 	for i := range len(text) {
 		for c := range 256 {
