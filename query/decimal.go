@@ -22,13 +22,16 @@ func NumberValue(text []byte) Value {
 	if text[0] == '-' {
 		unsigned, sign = text[1:], -1
 	}
+	if len(unsigned) > floatDigits+1 {
+		return longNumber(text)
+	}
 	var n int64
 	places := 0
 	for i, c := range unsigned {
 		switch {
-		case c-'0' <= 9 && i < 18:
+		case c-'0' <= 9:
 			n = n*10 + int64(c-'0')
-		case c == '.' && len(unsigned) <= floatDigits+1:
+		case c == '.':
 			places = len(unsigned) - i - 1
 		default:
 			return longNumber(text)
@@ -80,6 +83,12 @@ func eightDigits(w uint64) int64 {
 
 // longNumber is NumberValue for many digits or an exponent.
 func longNumber(text []byte) Value {
+	switch d, ok := readWide(text); {
+	case ok && d.places > 0 && text[len(text)-1] != '0':
+		return Value{kind: Decimal, bits: math.Float64bits(d.float()), text: text}
+	case ok && d.places == 0 && d.high == 0 && !d.negative:
+		return UintValue(d.low)
+	}
 	if len(text) <= decimalBytesMax {
 		var buf digitBuffer
 		d := readDigits(buf[:0], text)
@@ -94,6 +103,9 @@ func longNumber(text []byte) Value {
 }
 
 func decimalValue(text []byte) Value {
+	if d, ok := readWide(text); ok {
+		return Value{kind: Decimal, bits: math.Float64bits(d.float()), text: text}
+	}
 	number := text
 	// ParseFloat misplaces a point that follows 800 digits, and cuts long exponents short
 	if len(text) > plainDigitsMax {
@@ -124,31 +136,37 @@ type digitBuffer [plainDigitsMax]byte
 // readDigits takes a well-formed number apart, into buf.
 func readDigits(buf, number []byte) digits {
 	sign := 1
-	point := 0
-	fraction := false
-	for i, c := range number {
-		if c == 'e' || c == 'E' {
-			point += readExponent(number[i+1:])
-			break
-		}
-		switch {
-		case c == '-':
-			sign = -1
-		case c == '.':
-			fraction = true
-		case c != '0' || len(buf) > 0:
-			buf = append(buf, c)
-			if !fraction {
-				point++
-			}
-		case fraction:
-			point--
-		}
+	if number[0] == '-' {
+		sign, number = -1, number[1:]
 	}
-	if len(buf) == 0 {
+	point := countDigits(number)
+	whole, rest := number[:point], number[point:]
+	var fraction []byte
+	if len(rest) > 0 && rest[0] == '.' {
+		n := 1 + countDigits(rest[1:])
+		fraction, rest = rest[1:n], rest[n:]
+	}
+	if len(rest) > 0 {
+		point += readExponent(rest[1:])
+	}
+	significant := bytes.TrimLeft(whole, "0")
+	if point -= len(whole) - len(significant); len(significant) == 0 {
+		all := len(fraction)
+		fraction = bytes.TrimLeft(fraction, "0")
+		point -= all - len(fraction)
+	}
+	if buf = append(append(buf, significant...), fraction...); len(buf) == 0 {
 		return digits{}
 	}
 	return digits{sign, bytes.TrimRight(buf, "0"), point}
+}
+
+// countDigits counts those that text begins with.
+func countDigits(text []byte) (n int) {
+	for n < len(text) && text[n]-'0' <= 9 {
+		n++
+	}
+	return n
 }
 
 func readExponent(text []byte) int {
@@ -250,11 +268,12 @@ func (d digits) appendTo(b []byte, plainMax int) []byte {
 	if d.point < -5 || d.point > max(plainMax, len(d.text)) {
 		exponent, d.point = d.point-1, 1
 	}
-	for i := min(0, d.point-1); i < max(d.point, len(d.text)); i++ {
-		if i == d.point {
-			b = append(b, '.')
-		}
-		b = append(b, '0'+byte(d.at(i)))
+	whole := min(max(d.point, 0), len(d.text))
+	if b = appendZeros(append(b, d.text[:whole]...), d.point-whole); d.point <= 0 {
+		b = append(b, '0')
+	}
+	if whole < len(d.text) {
+		b = append(appendZeros(append(b, '.'), -d.point), d.text[whole:]...)
 	}
 	switch { // as appendFloat writes it
 	case exponent > 0:
@@ -263,6 +282,13 @@ func (d digits) appendTo(b []byte, plainMax int) []byte {
 		return strconv.AppendInt(append(b, 'e'), int64(exponent), 10)
 	case exponent < 0:
 		return strconv.AppendInt(append(b, "e-0"...), int64(-exponent), 10)
+	}
+	return b
+}
+
+func appendZeros(b []byte, n int) []byte {
+	for range n {
+		b = append(b, '0')
 	}
 	return b
 }

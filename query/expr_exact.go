@@ -174,6 +174,30 @@ func (d digits) scaled(n *big.Int, places int) *big.Int {
 // calculateWide is for exact numbers that are not small. It fails if an operand has more than 38 digits.
 func (c *calculator) calculateWide(op byte, v, w *Value) (Value, bool) {
 	c.looked += wideWork
+	if op == '%' || op == integerDivision {
+		return c.divideWide(op, v, w)
+	}
+	x, xFits := v.wide()
+	y, yFits := w.wide()
+	if !xFits || !yFits {
+		return unfit, false
+	}
+	var z longDecimal
+	if op == '*' {
+		z.setProduct(x, y)
+	} else {
+		y.negative = y.negative != (op == '-')
+		z.setSum(x, y)
+	}
+	if d, ok := z.wide(); ok {
+		var buf digitBuffer
+		return c.digitsValue(d.digits(buf[:0])), true
+	}
+	return finite(z.float()), true
+}
+
+// divideWide is calculateWide for % and //.
+func (c *calculator) divideWide(op byte, v, w *Value) (Value, bool) {
 	var buf [2]digitBuffer
 	a, b := v.digits(buf[0][:0]), w.digits(buf[1][:0])
 	if !a.exact() || !b.exact() {
@@ -181,17 +205,9 @@ func (c *calculator) calculateWide(op byte, v, w *Value) (Value, bool) {
 	}
 	places := max(a.fractionDigits(), b.fractionDigits())
 	x, y := a.scaled(&c.wide[0], places), b.scaled(&c.wide[1], places)
-	switch op {
-	case '+':
-		x.Add(x, y)
-	case '-':
-		x.Sub(x, y)
-	case '*':
-		x.Mul(x, y)
-		places *= 2
-	case '%':
+	if op == '%' {
 		x.Rem(x, y)
-	default:
+	} else {
 		x.Quo(x, y)
 		places = 0
 	}

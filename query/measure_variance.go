@@ -45,6 +45,11 @@ func (m *moments) set(v *Value) {
 	if small, ok := v.small(); ok {
 		m.sum.SetInt64(small.n)
 		m.places = small.places
+	} else if d, ok := v.wide(); ok && d.high == 0 && d.low%10 != 0 {
+		if m.sum.SetUint64(d.low); d.negative {
+			m.sum.Neg(&m.sum)
+		}
+		m.places = d.places
 	} else {
 		var buf digitBuffer
 		d := v.digits(buf[:0])

@@ -51,6 +51,23 @@ func (t *total) addValue(v *Value) {
 		t.addInt(whole)
 		t.addFraction((int64(math.RoundToEven(f*float64(scale))) - whole*scale) * powersOfTen[sumPlaces-v.places])
 	default:
+		t.addDecimal(v)
+	}
+}
+
+// addDecimal takes a shorter way than addDigits for the usual numbers, and for those with too many places.
+func (t *total) addDecimal(v *Value) {
+	switch d, ok := readWide(v.text); {
+	case ok && d.places > sumPlaces && v.text[len(v.text)-1] != '0':
+		t.addRounded(v.nearestFloat())
+	case ok && d.places <= sumPlaces && d.high < uint64(powersOfTen[d.places]):
+		whole, fraction := bits.Div64(d.high, d.low, uint64(powersOfTen[d.places]))
+		u := total{low: whole, fraction: int64(fraction) * powersOfTen[sumPlaces-d.places]}
+		if d.negative {
+			u.negate()
+		}
+		t.addTotal(&u)
+	default:
 		t.addDigits(v)
 	}
 }

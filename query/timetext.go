@@ -3,6 +3,7 @@ package query
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"regexp"
 	"strings"
 	"sync"
@@ -29,7 +30,63 @@ func parseTime(text []byte) (Value, bool) {
 		return Value{}, false
 	}
 	r := timeReader{left: text}
-	return r.afterYear(r.number("", 4, 9999))
+	seconds, ok := usualSeconds(text)
+	if !ok {
+		return r.afterYear(r.number("", 4, 9999))
+	}
+	r.left = text[len(time.DateTime):]
+	if nanos, ok := usualEnd(r.left); ok {
+		return Value{kind: Time, bits: uint64(seconds), nanos: nanos}, true
+	}
+	return r.afterClock(seconds, r.fraction())
+}
+
+// usualSeconds reads the beginning of most times, 2024-03-10T08:00:00, eight bytes at once. It leaves leap seconds, the
+// 29th of February, and whatever is malformed to a timeReader.
+func usualSeconds(text []byte) (seconds int64, ok bool) {
+	if len(text) < len(time.DateTime) || (text[10] != 'T' && text[10] != ' ') {
+		return 0, false
+	}
+	// Digits become 0 to 9, and separators 0. Adding the limits sets the high bit of a byte that is more.
+	const dateForm, dateLimits = 0x2d30302d30303030, 0x7f76767f76767676   // 0000-00-
+	const clockForm, clockLimits = 0x30303a30303a3030, 0x767a7f767a7f7676 // 00:00:00
+	date := binary.LittleEndian.Uint64(text) ^ dateForm
+	clock := binary.LittleEndian.Uint64(text[11:]) ^ clockForm
+	tens, ones := text[8]-'0', text[9]-'0'
+	if (date|(date+dateLimits)|clock|(clock+clockLimits))&0x8080808080808080 != 0 || tens > 9 || ones > 9 {
+		return 0, false
+	}
+	date, clock = date*10+date>>8, clock*10+clock>>8 // each byte has the number of two digits that begins there
+	year, month := uint32(byte(date))*100+uint32(byte(date>>16)), byte(date>>40)
+	day, hour := uint32(tens*10+ones), uint32(byte(clock))
+	if year == 0 || month-1 >= 12 || hour >= 24 || day-1 >= uint32(daysBefore[month]-daysBefore[month-1]) {
+		return 0, false
+	}
+	leap := year // the last whose leap day may have passed
+	if month <= 2 {
+		leap--
+	}
+	const daysTo1970 = 719_528 // from January 1 of the year 0, without its leap day
+	days := int64(365*year+leap/4-leap/100+leap/400+uint32(daysBefore[month-1])+day) - daysTo1970
+	return days*secondsPerDay + int64(hour*3600+uint32(byte(clock>>24))*60+uint32(byte(clock>>48))), true
+}
+
+// daysBefore each month, in a year without a leap day.
+var daysBefore = [...]uint16{0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334, 365}
+
+// usualEnd reads what follows the seconds, if that is Z or like .123Z.
+func usualEnd(text []byte) (nanos int32, ok bool) {
+	places := len(text) - len(".Z")
+	if places < 1 || places > 9 || text[0] != '.' || text[len(text)-1] != 'Z' {
+		return 0, string(text) == "Z"
+	}
+	for _, c := range text[1 : 1+places] {
+		if c-'0' > 9 {
+			return 0, false
+		}
+		nanos = nanos*10 + int32(c-'0')
+	}
+	return nanos * int32(powersOfTen[9-places]), true
 }
 
 func (r *timeReader) afterYear(year int64) (Value, bool) {
@@ -38,15 +95,18 @@ func (r *timeReader) afterYear(year int64) (Value, bool) {
 	if month == 0 || day == 0 || (day > 28 && date.Day() != int(day)) {
 		return Value{}, false
 	}
-	var nanos int64
 	if r.take("T") || r.take(" ") || r.take("t") {
-		nanos = r.clock()
-		if len(r.left) > 0 {
-			nanos -= r.zone() * 1e9
-			return TimeAt(date.Unix(), nanos), r.done()
-		}
+		return r.afterClock(date.Unix(), r.clock())
 	}
-	return TimeAt(date.Unix(), nanos).as(zoneless), r.done()
+	return TimeAt(date.Unix(), 0).as(zoneless), r.done()
+}
+
+// afterClock reads the zone of a time, if it has one.
+func (r *timeReader) afterClock(seconds, nanos int64) (Value, bool) {
+	if len(r.left) == 0 {
+		return TimeAt(seconds, nanos).as(zoneless), r.done()
+	}
+	return TimeAt(seconds-r.zone(), nanos), r.done()
 }
 
 // parseShownTime reads what appendTime wrote, whose year may be negative or have more than four digits.
@@ -90,12 +150,7 @@ func (r *timeReader) sign() int64 {
 }
 
 // digits counts those that come next.
-func (r *timeReader) digits() (n int) {
-	for n < len(r.left) && r.left[n]-'0' <= 9 {
-		n++
-	}
-	return n
-}
+func (r *timeReader) digits() int { return countDigits(r.left) }
 
 // number reads a separator, which may be empty, and so many digits.
 func (r *timeReader) number(separator string, width int, most int64) (n int64) {

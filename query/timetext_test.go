@@ -57,3 +57,26 @@ func FuzzValueTexts(f *testing.F) {
 		}
 	})
 }
+
+func TestTheUsualTimesAreReadLikeAllOthers(t *testing.T) {
+	check := func(text []byte) {
+		r := timeReader{left: text}
+		want, isTime := r.afterYear(r.number("", 4, 9999))
+		if got, ok := parseTime(text); ok != isTime || (ok && (got.Order(want) != 0 || got.variant != want.variant)) {
+			t.Fatalf("%q: %+v %v, want %+v %v", text, got, ok, want, isTime)
+		}
+	}
+	for _, text := range []string{"2024-02-28T23:59:50.123Z", "0001-12-30 10:00:00", "1900-03-01T08:00:00.5+01:00"} {
+		for i := range len(text) {
+			check([]byte(text[:i]))
+			for c := range 256 {
+				changed := []byte(text)
+				changed[i] = byte(c)
+				check(changed)
+			}
+		}
+	}
+	for at := time.Date(0, 1, 1, 0, 0, 0, 0, time.UTC); at.Year() <= 9999; at = at.Add(97*24*time.Hour + 987654321987) {
+		check(at.AppendFormat(nil, time.RFC3339Nano))
+	}
+}

@@ -1,0 +1,246 @@
+package query
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math"
+	"math/big"
+	"math/bits"
+	"strconv"
+)
+
+// wideDecimal is a number of up to 38 digits: ±(high·2^64 + low) / 10^places. It is for those that are not small, such
+// as a double in JSON, which has 16 or 17 digits, and the product of two. Nothing here allocates.
+type wideDecimal struct {
+	high, low uint64
+	places    int // at most exactDigitsMax
+	negative  bool
+}
+
+// readWide takes a well-formed number, unless it has an exponent or is too long. It converts up to eight digits at once.
+func readWide(text []byte) (d wideDecimal, ok bool) {
+	const everyByte = 0x0101010101010101
+	i := 0
+	if text[0] == '-' {
+		i, d.negative = 1, true
+	}
+	if len(text)-i > exactDigitsMax {
+		return d, false
+	}
+	for i < len(text) {
+		w := wordAt(text, i) ^ '0'*everyByte
+		n := bits.TrailingZeros64(w&(0xf0*everyByte)) / 8
+		d = d.times(uint64(powersOfTen[n]), uint64(eightDigits(w<<(64-8*n))))
+		if i += n; n < 8 && i < len(text) {
+			if text[i] != '.' {
+				return d, false
+			}
+			i++
+			d.places = len(text) - i
+		}
+	}
+	return d, true
+}
+
+// wordAt is the eight bytes from i on, with zeros behind the text.
+func wordAt(text []byte, i int) uint64 {
+	if len(text) < 8 {
+		var word [8]byte
+		copy(word[:], text[i:])
+		return binary.LittleEndian.Uint64(word[:])
+	}
+	from := min(i, len(text)-8)
+	return binary.LittleEndian.Uint64(text[from:]) >> (8 * (i - from) & 63)
+}
+
+// times multiplies the digits by a factor, and adds to them. They must not overflow.
+func (d wideDecimal) times(factor, plus uint64) wideDecimal {
+	high, low := bits.Mul64(d.low, factor)
+	low, carry := bits.Add64(low, plus, 0)
+	d.high, d.low = d.high*factor+high+carry, low
+	return d
+}
+
+// wide is an exact number as a wideDecimal, if it has at most 38 digits. Zeros may be at the end of its fraction.
+func (v *Value) wide() (d wideDecimal, ok bool) {
+	if v.kind == Decimal && v.places == 0 {
+		if d, ok = readWide(v.text); ok {
+			return d, true
+		}
+	} else if s, ok := v.small(); ok {
+		return wideDecimal{low: uint64(max(s.n, -s.n)), places: s.places, negative: s.n < 0}, true
+	}
+	var buf digitBuffer
+	return v.digits(buf[:0]).wide()
+}
+
+func (d digits) wide() (w wideDecimal, ok bool) {
+	if !d.exact() {
+		return w, false
+	}
+	w.places, w.negative = d.fractionDigits(), d.sign < 0
+	for i := range d.point + w.places {
+		w = w.times(10, d.at(i))
+	}
+	return w, true
+}
+
+// digits takes d apart, into buf.
+func (d wideDecimal) digits(buf []byte) digits {
+	const lowDigits = 19
+	if d.high == 0 {
+		buf = strconv.AppendUint(buf, d.low, 10)
+	} else {
+		front, back := bits.Div64(d.high, d.low, 1e19)
+		var text [lowDigits]byte
+		last := strconv.AppendUint(text[:0], back, 10)
+		buf = append(appendZeros(strconv.AppendUint(buf, front, 10), lowDigits-len(last)), last...)
+	}
+	z := digits{1, bytes.TrimRight(buf, "0"), len(buf) - d.places}
+	if len(z.text) == 0 {
+		return digits{}
+	}
+	if d.negative {
+		z.sign = -1
+	}
+	return z
+}
+
+// float is the nearest float64.
+func (d wideDecimal) float() float64 {
+	var z longDecimal
+	z.words[0], z.words[1] = d.low, d.high
+	z.places, z.negative = d.places, d.negative
+	return z.float()
+}
+
+// longDecimal holds any sum or product of two wideDecimals.
+type longDecimal struct {
+	words    [4]uint64 // the lowest first
+	places   int
+	negative bool
+}
+
+// widePowers are those of ten.
+var widePowers = func() (powers [exactDigitsMax + 1]wideDecimal) {
+	powers[0].low = 1
+	for i := 1; i < len(powers); i++ {
+		powers[i] = powers[i-1].times(10, 0)
+	}
+	return powers
+}()
+
+func (z *longDecimal) setProduct(x, y wideDecimal) {
+	h0, w0 := bits.Mul64(x.low, y.low)
+	h1, l1 := bits.Mul64(x.low, y.high)
+	h2, l2 := bits.Mul64(x.high, y.low)
+	w3, l3 := bits.Mul64(x.high, y.high)
+	w1, carry := bits.Add64(h0, l1, 0)
+	w2, carry := bits.Add64(h1, l3, carry)
+	w3 += carry
+	z.words[1], carry = bits.Add64(w1, l2, 0)
+	z.words[2], carry = bits.Add64(w2, h2, carry)
+	z.words[0], z.words[3] = w0, w3+carry
+	z.places, z.negative = x.places+y.places, x.negative != y.negative
+}
+
+func (z *longDecimal) setSum(x, y wideDecimal) {
+	if x.places > y.places {
+		x, y = y, x
+	}
+	z.setProduct(x, widePowers[y.places-x.places])
+	z.places = y.places
+	other, carry := [4]uint64{y.low, y.high}, uint64(0)
+	if x.negative == y.negative {
+		for i := range z.words {
+			z.words[i], carry = bits.Add64(z.words[i], other[i], carry)
+		}
+		return
+	}
+	for i := range z.words {
+		z.words[i], carry = bits.Sub64(z.words[i], other[i], carry)
+	}
+	if carry != 0 { // y was the larger
+		z.negative, carry = y.negative, 0
+		for i := range z.words {
+			z.words[i], carry = bits.Sub64(0, z.words[i], carry)
+		}
+	}
+}
+
+// dropZero takes one off the end of the fraction, if it has one.
+func (z *longDecimal) dropZero() bool {
+	w := &z.words
+	if z.places == 0 || w[0]&1 != 0 || (w[0]%5+w[1]%5+w[2]%5+w[3]%5)%5 != 0 { // 2^64 is 1 modulo 5
+		return false
+	}
+	rest := uint64(0)
+	for i := len(w) - 1; i >= 0; i-- {
+		w[i], rest = bits.Div64(rest, w[i], 10)
+	}
+	z.places--
+	return true
+}
+
+// wide is z if that has at most 38 digits, not counting zeros at the end of its fraction.
+func (z *longDecimal) wide() (d wideDecimal, ok bool) {
+	for w, limit := &z.words, &widePowers[exactDigitsMax]; ; {
+		below := w[1] < limit.high || (w[1] == limit.high && w[0] < limit.low)
+		if below && w[2]|w[3] == 0 && z.places <= exactDigitsMax {
+			return wideDecimal{w[1], w[0], z.places, z.negative}, true
+		}
+		if !z.dropZero() {
+			return d, false
+		}
+	}
+}
+
+// reciprocal is that of a power of ten, rounded down: its first 64 bits times 2^exponent.
+type reciprocal struct {
+	bits     uint64
+	exponent int
+}
+
+var reciprocals = func() (all [2*exactDigitsMax + 1]reciprocal) {
+	for places := range all {
+		power, n := bigPowerOfTen(places), new(big.Int)
+		shift := 63 + n.Sub(power, big.NewInt(1)).BitLen()
+		all[places] = reciprocal{n.Quo(n.Lsh(big.NewInt(1), uint(shift)), power).Uint64(), -shift}
+	}
+	return all
+}()
+
+func bigPowerOfTen(n int) *big.Int { return new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(n)), nil) }
+
+// float is the nearest float64. It multiplies the first 64 bits by a reciprocal, as in Lemire's "Number parsing at a
+// gigabyte per second". That is a little too low, which matters only near the middle between two floats.
+func (z *longDecimal) float() (f float64) {
+	top, next := len(z.words)-1, uint64(0)
+	for top > 0 && z.words[top] == 0 {
+		top--
+	}
+	if top > 0 {
+		next = z.words[top-1]
+	}
+	zeros, r := bits.LeadingZeros64(z.words[top]), &reciprocals[z.places]
+	product, _ := bits.Mul64(z.words[top]<<zeros|next>>(64-zeros), r.bits) // too low by less than 3
+	least := int64(product >> 2)
+	if f = float64(least); f == float64(least+2) {
+		const bias, fractionBits = 1023, 52
+		f *= math.Float64frombits(uint64(64*top-zeros+r.exponent+64+2+bias) << fractionBits)
+	} else if least != 0 {
+		f = z.floatByDivision()
+	}
+	if z.negative {
+		return -f
+	}
+	return f
+}
+
+func (z *longDecimal) floatByDivision() float64 {
+	var digits [8 * len(z.words)]byte
+	for i, word := range z.words {
+		binary.BigEndian.PutUint64(digits[len(digits)-8*(i+1):], word)
+	}
+	return roundedQuotient(new(big.Int).SetBytes(digits[:]), bigPowerOfTen(z.places))
+}

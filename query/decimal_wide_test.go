@@ -1,0 +1,67 @@
+package query
+
+import (
+	"math"
+	"math/big"
+	"math/rand/v2"
+	"strconv"
+	"testing"
+)
+
+// randomWideText is a double as JSON has it, a number at or beside the middle between two doubles, or any digits.
+func randomWideText(random *rand.Rand) string {
+	f := random.NormFloat64() * math.Pow10(random.IntN(30)-12)
+	switch random.IntN(3) {
+	case 0:
+		return strconv.FormatFloat(f, "fe"[random.IntN(2)], -1, 64)
+	case 1:
+		middle := new(big.Rat).Add(new(big.Rat).SetFloat64(f), new(big.Rat).SetFloat64(math.Nextafter(f, 0)))
+		return middle.Quo(middle, big.NewRat(2, 1)).FloatString(random.IntN(21))
+	}
+	return randomExactText(random)
+}
+
+func TestLongNumbersHaveTheNearestFloat(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 20_000 {
+		text := randomWideText(random)
+		want, _ := strconv.ParseFloat(text, 64)
+		if stored := decimalValue([]byte(text)); NumberValue([]byte(text)).Float() != want ||
+			stored.bits != math.Float64bits(want) {
+			t.Fatalf("%s is %v, and when stored %v; want %v", text, NumberValue([]byte(text)).Float(), stored.Float(), want)
+		}
+	}
+}
+
+func TestWideResultsAreExactOrTheNearestFloat(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	c := newCalculator(nil, nil, nil)
+	for range 10_000 {
+		a, b := randomWideText(random), randomWideText(random)
+		v, w := NumberValue([]byte(a)), NumberValue([]byte(b))
+		if !v.digits(nil).exact() || !w.digits(nil).exact() {
+			continue
+		}
+		for op, apply := range map[byte]func(z, x, y *big.Rat) *big.Rat{
+			'+': (*big.Rat).Add, '-': (*big.Rat).Sub, '*': (*big.Rat).Mul,
+		} {
+			c.reset()
+			got := c.calculate(op, &v, &w)
+			checkExact(t, a+string(op)+b, &got, apply(new(big.Rat), rational(a), rational(b)))
+		}
+	}
+}
+
+func TestSumsTakeDecimalsAsTheirDigits(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 2000 {
+		var got, want total
+		for range 3 {
+			v := decimalValue([]byte(randomWideText(random)))
+			got.addDecimal(&v)
+			if want.addDigits(&v); got != want {
+				t.Fatalf("after %s: %+v, want %+v", v.text, got, want)
+			}
+		}
+	}
+}
