@@ -17,6 +17,12 @@ func sum(a, b float64) pair {
 	return pair{s, (a - (s - part)) + (b - part)}
 }
 
+// orderedSum is sum in half the time, if a is 0 or at least as large as b.
+func orderedSum(a, b float64) pair {
+	s := a + b
+	return pair{s, (a - s) + b}
+}
+
 // product is exact.
 func product(a, b float64) pair {
 	p := float64(a * b)
@@ -32,7 +38,7 @@ func (x pair) add(y pair) pair {
 
 func (x pair) mul(y pair) pair {
 	p := product(x.hi, y.hi)
-	return sum(p.hi, math.FMA(x.hi, y.lo, math.FMA(x.lo, y.hi, p.lo)))
+	return orderedSum(p.hi, math.FMA(x.hi, y.lo, math.FMA(x.lo, y.hi, p.lo)))
 }
 
 func (x pair) div(y pair) pair {
@@ -45,7 +51,8 @@ func (x pair) sqrt() pair {
 	return sum(root, x.add(product(root, -root)).hi/(2*root))
 }
 
-// polynomial is the sum of c[i]·x^i. The later terms must be small, since they are added with 53 bits only.
+// polynomial is the sum of c[i]·x^i. Each term must exceed the sum of the later ones. The last half of them must be
+// small, since they are added with 53 bits only.
 func polynomial(x pair, c []pair) pair {
 	precise := len(c) / 2
 	var s pair
@@ -53,7 +60,9 @@ func polynomial(x pair, c []pair) pair {
 		s.hi = math.FMA(s.hi, x.hi, c[i].hi)
 	}
 	for i := precise - 1; i >= 0; i-- {
-		s = s.mul(x).add(c[i])
+		rest := s.mul(x)
+		s = orderedSum(c[i].hi, rest.hi)
+		s = orderedSum(s.hi, s.lo+(rest.lo+c[i].lo))
 	}
 	return s
 }
