@@ -105,8 +105,21 @@ func (c *calculator) like(args []Value, ignoreCase bool) Value {
 			return BoolValue(retryText >= 0)
 		default:
 			retryText += bytesOfFirst(text[retryText:], 1)
+			if first := pattern[retryPattern]; len(escape) == 0 && first < utf8.RuneSelf && first != '_' {
+				skipped := unlikeBytes(text[retryText:], first)
+				retryText += skipped
+				c.looked += skipped
+			}
 			t, p = retryText, retryPattern
 		}
 	}
 	return unfit
+}
+
+// unlikeBytes counts the ASCII at the beginning of text that is not c, in either case.
+func unlikeBytes(text []byte, c byte) (n int) {
+	for n < len(text) && text[n] < utf8.RuneSelf && text[n]|0x20 != c|0x20 {
+		n++
+	}
+	return n
 }

@@ -7,6 +7,8 @@ import (
 	"regexp/syntax"
 	"strings"
 	"unicode/utf8"
+
+	"ayder/internal/quickregexp"
 )
 
 const (
@@ -16,6 +18,9 @@ const (
 
 	// regexpWideRangesMax bounds the time to compile: where case is ignored, each character of a range is looked at.
 	regexpWideRangesMax = 4
+
+	// quickReplaceBytesMax bounds the steps of quick searches that give up, of which a text may have one for each match.
+	quickReplaceBytesMax = 1 << 10
 )
 
 // These may find too much, but not too little.
@@ -27,8 +32,17 @@ var (
 // pattern is a regular expression in RE2's syntax. A search takes time in proportion to the text and to cost.
 type pattern struct {
 	*regexp.Regexp
+	quick  *quickregexp.Searcher
 	cost   int
 	global bool
+}
+
+// find returns the bounds of the first match and its groups, which are valid until the next search.
+func (p *pattern) find(text []byte) []int {
+	if match, _, ok := p.quick.Find(text, 0); ok {
+		return match
+	}
+	return p.FindSubmatchIndex(text)
 }
 
 func slowRanges(source string) int {
@@ -92,6 +106,7 @@ func compilePattern(flags, source string) (*pattern, error) {
 	if err != nil {
 		return nil, err
 	}
+	groups := tree.MaxCap()
 	program, err := syntax.Compile(tree.Simplify())
 	if err != nil {
 		return nil, err
@@ -103,7 +118,7 @@ func compilePattern(flags, source string) (*pattern, error) {
 	if size > regexpSizeMax {
 		return nil, tooLarge
 	}
-	p := &pattern{cost: regexpStepWork * len(program.Inst)}
+	p := &pattern{quick: quickregexp.New(program, groups), cost: regexpStepWork * len(program.Inst)}
 	p.Regexp, err = regexp.Compile(source)
 	return p, err
 }
@@ -113,6 +128,9 @@ func prepareRegexpMatches(e *Expr) (evalFunc, error) {
 	return func(c *calculator, args []Value) Value {
 		if !c.spend(p.cost * len(args[0].text)) {
 			return unfit
+		}
+		if match, _, ok := p.quick.Find(args[0].text, 0); ok {
+			return BoolValue(match != nil)
 		}
 		return BoolValue(p.Match(args[0].text))
 	}, err
@@ -128,7 +146,7 @@ func prepareRegexpExtract(e *Expr) (evalFunc, error) {
 		if group < 0 || !c.spend(p.cost*len(text)) {
 			return unfit
 		}
-		return StringValue(submatch(text, p.FindSubmatchIndex(text), int(group)))
+		return StringValue(submatch(text, p.find(text), int(group)))
 	}, err
 }
 
@@ -188,7 +206,7 @@ func (r *replacer) replace(c *calculator, args []Value) Value {
 		return unfit
 	}
 	copied := 0
-	for match := r.FindSubmatchIndex(text); match != nil && len(b) <= c.textsMax; {
+	for match := r.find(text); match != nil && len(b) <= c.textsMax; {
 		b = append(c.grow(b, match[0]-copied+len(template)), text[copied:match[0]]...)
 		for i := 0; i < len(template) && len(b) <= c.textsMax; i++ {
 			if template[i] != '\\' {
@@ -217,10 +235,30 @@ func (r *replacer) next(c *calculator, text []byte, last []int) []int {
 	if !r.global {
 		return nil
 	}
-	from := last[1] // of the character before the first place where it may begin
-	if last[1] > last[0] {
+	end := last[1]
+	from := end // of the character before the first place where it may begin
+	if end > last[0] {
 		_, size := utf8.DecodeLastRune(text[:from])
 		from -= size
+	}
+	match := r.findBehind(c, text, from)
+	if match != nil && match[1] == end {
+		return r.next(c, text, match)
+	}
+	return match
+}
+
+// findBehind returns the first match that begins behind the character at from, and counts the text that it has read.
+func (r *replacer) findBehind(c *calculator, text []byte, from int) []int {
+	_, size := utf8.DecodeRune(text[from:])
+	if size == 0 {
+		return nil
+	}
+	if len(text) <= quickReplaceBytesMax {
+		if match, read, ok := r.quick.Find(text, from+size); ok {
+			c.looked += r.cost * (read - from)
+			return match
+		}
 	}
 	r.reader.Reset(text[from:])
 	match := r.later.FindReaderSubmatchIndex(&r.reader)
@@ -234,9 +272,6 @@ func (r *replacer) next(c *calculator, text []byte, last []int) []int {
 		if match[i] >= 0 {
 			match[i] += from
 		}
-	}
-	if match[1] == last[1] {
-		return r.next(c, text, match)
 	}
 	return match
 }

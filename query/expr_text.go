@@ -57,9 +57,27 @@ func evalContains(c *calculator, args []Value) Value {
 }
 
 func caseMapper(mapping func(rune) rune) evalFunc {
+	var ascii [utf8.RuneSelf]byte
+	for c := range ascii {
+		ascii[c] = byte(mapping(rune(c)))
+	}
 	return func(c *calculator, args []Value) Value {
-		text := args[0].text
-		return c.text(appendMapped(c.grow(c.texts, len(text)), text, mapping))
+		b := c.grow(c.texts, len(args[0].text))
+		for text, i := args[0].text, 0; i < len(text); {
+			if text[i] < utf8.RuneSelf {
+				b = append(b, ascii[text[i]])
+				i++
+				continue
+			}
+			r, size := utf8.DecodeRune(text[i:])
+			if r == utf8.RuneError {
+				b = append(b, text[i:i+size]...)
+			} else {
+				b = utf8.AppendRune(b, mapping(r))
+			}
+			i += size
+		}
+		return c.text(b)
 	}
 }
 
@@ -68,19 +86,6 @@ func upperCase(r rune) rune {
 		return 'ẞ' // as in DuckDB
 	}
 	return unicode.ToUpper(r)
-}
-
-func appendMapped(b, text []byte, mapping func(rune) rune) []byte {
-	for len(text) > 0 {
-		r, size := utf8.DecodeRune(text)
-		if r == utf8.RuneError {
-			b = append(b, text[:size]...)
-		} else {
-			b = utf8.AppendRune(b, mapping(r))
-		}
-		text = text[size:]
-	}
-	return b
 }
 
 // trimmer removes the given characters, or else spaces. Tabs and line breaks are not spaces.

@@ -138,7 +138,7 @@ var arrows = map[string][]string{
 	},
 	"query": {
 		"internal/codec", "internal/jsonscan", "internal/strictjson", "internal/textfile", "internal/typo",
-		"internal/portablemath", "internal/zones",
+		"internal/portablemath", "internal/quickregexp", "internal/zones",
 	},
 	"query/schema":         {"query", "internal/jsonscan", "internal/textfile"},
 	"query/querytest":      {"query"},
