@@ -35,8 +35,9 @@ type aggregation struct {
 	arrivals    uint64 // messages that went into shared cells; with SQL, all
 
 	groups  keyTable[group]
-	plain   keyTable[arenaSpan] // instead, if there is no window (batch_groups.go)
-	recent  *recentGroups       // may be nil
+	plain   paged[arenaSpan] // instead, if there is no window (batch_groups.go)
+	index   groupIndex       // of plain
+	recent  *recentGroups    // may be nil
 	keys    arena
 	cells   cellStore
 	closing paged[int32]
@@ -60,7 +61,8 @@ type aggregation struct {
 	near       []int32 // the cells that the closing window may have, in the order of their tree
 	ofRow      []int32 // those that it has
 
-	lastRestored int32 // the cell whose members Load reads next
+	warmed       uint64 // keeps the compiler from dropping the loads of warmKeys and warmMeasures
+	lastRestored int32  // the cell whose members Load reads next
 
 	textMax   int // bytes of an aggregate, and of all of a batch run
 	cellShown int // bytes of an aggregate without its group, about
@@ -93,8 +95,6 @@ func newAggregation(q *Query) *aggregation {
 	a.cells = newCellStore(q.measures, a.groups.hash(nil))
 	if !q.window.none() {
 		a.cellShown += shownWindowBytes
-	} else {
-		a.plain = newKeyTable[arenaSpan]()
 	}
 	if q.window.none() && len(q.groups) == 1 {
 		a.recent = new(recentGroups)

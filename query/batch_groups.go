@@ -7,19 +7,21 @@ import (
 )
 
 // A group without a window has one cell, and stays until its batch run ends. So it needs no tree, no range and no place
-// in the heap: it is a key in aggregation.plain, whose index is also that of its measures. That is 24 bytes besides the
-// key and the measures, where a window takes 80.
+// in the heap: it is a key in aggregation.plain, whose index is also that of its measures. That is about 28 bytes
+// besides the key and the measures, where a window takes 80.
 
 // plainGroup returns the index of a group without a window, which it makes if need be.
 func (a *aggregation) plainGroup(key []byte) int32 {
-	hash := a.plain.hash(key)
-	if id := a.plain.find(hash, func(s *arenaSpan) bool { return bytes.Equal(a.keys.get(*s), key) }); id != none {
+	id := a.index.findOrAdd(a.groups.hash(key), a.plain.len, func(id int32) bool {
+		return bytes.Equal(a.keys.get(*a.plain.at(id)), key)
+	})
+	if id < a.plain.len {
 		return id
 	}
 	a.cells.growColumns()
 	a.cells.count++
 	a.shown += a.cellShown + int(a.groupShown(key))
-	return a.plain.add(hash, a.keys.keep(key))
+	return a.plain.push(a.keys.keep(key))
 }
 
 // comparePlain orders two different groups without a window by their values.
@@ -34,7 +36,7 @@ func (a *aggregation) comparePlain(id, other int32) int {
 // calls pause now and then while it sorts.
 func (a *aggregation) batchRows(pause func()) iter.Seq2[*group, []int32] {
 	if a.q.window.none() {
-		return a.plainRows(func(ids []int32) { slices.SortFunc(ids, paced(a.comparePlain, pause)) })
+		return a.plainRows(func(all []sortEntry) { (&groupSort{aggregation: a, pause: pause}).sort(all, 0, 0) })
 	}
 	return func(yield func(*group, []int32) bool) {
 		for id := range a.groups.count { // none has been removed
@@ -49,22 +51,61 @@ func (a *aggregation) batchRows(pause func()) iter.Seq2[*group, []int32] {
 	}
 }
 
-// plainRows is batchRows without windows, in the order in which the groups came unless sort changes that.
-func (a *aggregation) plainRows(sort func(ids []int32)) iter.Seq2[*group, []int32] {
+// plainRows is batchRows without windows, in the order in which the groups came unless sort changes that. No group can
+// be added afterwards.
+func (a *aggregation) plainRows(sort func([]sortEntry)) iter.Seq2[*group, []int32] {
 	return func(yield func(*group, []int32) bool) {
 		if len(a.q.groups) == 0 { // the one global group is there without messages, too
 			a.plainGroup(nil)
 		}
-		ids := make([]int32, a.plain.count)
-		for i := range ids {
-			ids[i] = int32(i)
+		a.index = groupIndex{bytes: a.index.bytes} // the smaller list takes its memory
+		groups := make([]sortEntry, a.plain.len)
+		for i := range groups {
+			groups[i] = sortEntry(i)
 		}
-		sort(ids)
+		sort(groups)
 		var g group
-		for i, id := range ids {
-			g.key, a.near = *a.plain.at(id), ids[i:i+1]
-			if !yield(&g, a.near) {
-				return
+		a.near = []int32{none}
+		for part := range slices.Chunk(groups, warmGroups) {
+			a.warmKeys(part)
+			a.warmMeasures(part)
+			for _, e := range part {
+				g.key, a.near[0] = *a.plain.at(e.id()), e.id()
+				if !yield(&g, a.near) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// warmGroups is how many groups are brought into the cache together. Sorted ones lie all over the memory, and a
+// processor waits for many loads at once only if little else comes between them.
+const warmGroups = 64
+
+func (a *aggregation) warmKeys(groups []sortEntry) {
+	var spans [warmGroups]arenaSpan
+	for i, e := range groups {
+		spans[i] = *a.plain.at(e.id())
+	}
+	for _, s := range spans[:len(groups)] {
+		if key := a.keys.get(s); len(key) > 0 {
+			a.warmed += uint64(key[0] + key[len(key)-1])
+		}
+	}
+}
+
+func (a *aggregation) warmMeasures(groups []sortEntry) {
+	for i := range a.cells.columns {
+		col := &a.cells.columns[i]
+		for _, e := range groups {
+			switch col.op {
+			case measureCount:
+				a.warmed += *col.counts.at(e.id())
+			case measureSum, measureAvg:
+				a.warmed += col.tallies.at(e.id()).count + col.tallies.at(e.id()).low
+			case measureMin, measureMax:
+				a.warmed += col.extremes.at(e.id()).best.bits
 			}
 		}
 	}
@@ -72,7 +113,7 @@ func (a *aggregation) plainRows(sort func(ids []int32)) iter.Seq2[*group, []int3
 
 // batchBytes is the memory of a batch run's groups, with the index of each that putting them in order takes.
 func (a *aggregation) batchBytes() int {
-	return a.footprint().held + a.plain.footprint().held + 4*int(a.plain.count+a.groups.count-a.closing.len)
+	return a.footprint().held + a.plain.footprint(0).held + a.index.bytes + 4*int(a.groups.count-a.closing.len)
 }
 
 // pacedItems is how many comparisons, or the like, a long loop makes between two pauses.

@@ -433,7 +433,7 @@ func (r *selectRun) showGroups() error {
 	r.limitRows(row.calc, row.projection)
 	groups := a.batchRows(r.limits.pause)
 	if a.q.window.none() && p.Order != nil && !p.Distinct { // a top ten need not sort all groups first
-		groups, r.ranked.ties = a.plainRows(func([]int32) {}), a.comparePlain
+		groups, r.ranked.ties = a.plainRows(func([]sortEntry) {}), a.comparePlain
 	}
 	var start int64
 	stoppedBy := ""

@@ -1,0 +1,103 @@
+package query
+
+import "unsafe"
+
+// groupIndex finds the groups of a batch run by their hashes. Nothing is ever removed.
+//
+// With many groups a search costs what its cache misses cost, so unlike a keyTable it has no chains: the hash is in the
+// slot, and the next slot is beside it. It grows by splitting one page at a time (Fagin's extendible hashing), so a
+// large one is never copied or held twice.
+type groupIndex struct {
+	pages []*indexPage // by the top bits of a hash; a page may have several neighbouring entries
+	bits  uint8        // so many
+	bytes int
+}
+
+// indexPage is a table with linear probing, by the low bits of a hash.
+type indexPage struct {
+	slots []indexSlot
+	used  int
+	bits  uint8 // at the top, that its hashes have in common
+}
+
+type indexSlot struct {
+	hash uint32
+	id   int32 // plus one; 0: the slot is free
+}
+
+// The first page doubles until it is as large as all others.
+const (
+	indexSlotsFirst = 8
+	indexSlots      = 4096
+)
+
+// findOrAdd returns the group of that hash which hasKey accepts. If there is none, it adds next.
+func (x *groupIndex) findOrAdd(hash uint32, next int32, hasKey func(id int32) bool) int32 {
+	if x.pages == nil {
+		x.pages = []*indexPage{x.newPage(indexSlotsFirst, 0)}
+	}
+	p := x.pages[uint64(hash)<<x.bits>>32]
+	mask := uint32(len(p.slots) - 1)
+	i := hash & mask
+	for ; p.slots[i].id != 0; i = (i + 1) & mask {
+		if s := p.slots[i]; s.hash == hash && hasKey(s.id-1) {
+			return s.id - 1
+		}
+	}
+	p.slots[i] = indexSlot{hash, next + 1}
+	p.used++
+	if p.used > len(p.slots)/4*3 {
+		x.grow(p, hash)
+	}
+	return next
+}
+
+func (x *groupIndex) newPage(slots int, bits uint8) *indexPage {
+	x.bytes += slots * int(unsafe.Sizeof(indexSlot{}))
+	return &indexPage{slots: make([]indexSlot, slots), bits: bits}
+}
+
+// grow makes space in p, which has that hash.
+func (x *groupIndex) grow(p *indexPage, hash uint32) {
+	var buf [indexSlots]indexSlot
+	old := buf[:copy(buf[:], p.slots)]
+	if len(old) < indexSlots {
+		x.bytes = 0
+		x.pages[0] = x.newPage(2*len(old), 0)
+	} else {
+		x.split(p, hash)
+	}
+	for _, s := range old {
+		if s.id != 0 {
+			x.pages[uint64(s.hash)<<x.bits>>32].put(s)
+		}
+	}
+}
+
+// split empties p, and gives the second half of its hashes to a new page.
+func (x *groupIndex) split(p *indexPage, hash uint32) {
+	if p.bits == x.bits {
+		doubled := make([]*indexPage, 2*len(x.pages))
+		for i := range doubled {
+			doubled[i] = x.pages[i/2]
+		}
+		x.pages, x.bits = doubled, x.bits+1
+	}
+	clear(p.slots)
+	p.used, p.bits = 0, p.bits+1
+	other, entries := x.newPage(indexSlots, p.bits), uint64(1)<<(x.bits-p.bits)
+	first := (uint64(hash)<<p.bits>>32 | 1) * entries
+	for i := range entries {
+		x.pages[first+i] = other
+	}
+}
+
+func (p *indexPage) put(s indexSlot) {
+	mask := uint32(len(p.slots) - 1)
+	i := s.hash & mask
+	for p.slots[i].id != 0 {
+		i = (i + 1) & mask
+	}
+	p.slots[i] = s
+	p.used++
+}
