@@ -131,7 +131,8 @@ func (l *loop) prepare(x *exchange, work func(detachedRequest) error) (reply, er
 // prepareSQL is prepare for a body that may have a statement.
 func (l *loop) prepareSQL(x *exchange, work func(detachedRequest) error) (reply, error) {
 	job, done := l.preparation(x, work)
-	return reply{later: true}, l.broker.ParseSQL(x.Scope, len(x.body), job, done)
+	l.broker.ParseSQL(x.Scope, len(x.body), job, done)
+	return reply{later: true}, nil
 }
 
 func (l *loop) preparation(

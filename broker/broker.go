@@ -35,6 +35,7 @@ type Broker struct {
 	buffers        *budget.Buffers
 	cache          recordcache.Cache
 	waitMemory     *budget.Semaphore // for calls that wait
+	keyQueries     *budget.Semaphore // turns of the queries that read rows by key
 	uploads        Uploads
 
 	coordinator Coordinator // may be nil
@@ -132,6 +133,7 @@ func New(o Options) *Broker {
 		StandIns: queries, // a query that waits still holds its state
 		Prepare:  o.Background, NewReader: b.newReader,
 	})
+	b.keyQueries = budget.NewSemaphore((2*keyQueriesMax - 1) * turnBytes)
 	b.pipelineWorkers = eval.NewPool(eval.PoolOptions{
 		Parallel: n, Started: n, Queued: pipelinesQueuedMax, StandIns: standInsMax,
 		Prepare: o.Background, NewReader: b.newReader,

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"sync"
+	"time"
 
 	"ayder/broker/problem"
 	"ayder/internal/auth"
@@ -135,21 +136,26 @@ func (c *Call) resumeTurn() {
 
 // awaitClaim makes claim hold n bytes. If that takes a wait, it first calls waits, which may be nil.
 func (c *Call) awaitClaim(claim *budget.Claim, n int, waits func()) error {
+	if !c.claimWithin(MemoryWaitMax, claim, n, waits) {
+		return errNoResponseMemory
+	}
+	return nil
+}
+
+// claimWithin is awaitClaim that waits at most so long.
+func (c *Call) claimWithin(most time.Duration, claim *budget.Claim, n int, waits func()) bool {
 	if claim.Reserve(n, nil) {
-		return nil
+		return true
 	}
 	seat := c.broker.waitMemory.Claim(c.Scope)
 	defer seat.Release()
 	if !seat.Reserve(budget.SmallBytes+c.BodyBytes, nil) {
-		return errNoResponseMemory
+		return false
 	}
 	if waits != nil {
 		waits()
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, MemoryWaitMax)
+	ctx, cancel := context.WithTimeout(c.ctx, most)
 	defer cancel()
-	if claim.Wait(ctx, n) != nil {
-		return errNoResponseMemory
-	}
-	return nil
+	return claim.Wait(ctx, n) == nil
 }

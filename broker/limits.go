@@ -69,5 +69,6 @@ const (
 	queriesPerWorker   = 4                        // that share a processor
 	smallWorkersMax    = 32                       // queries that have begun, of which a small budget has its share
 	queriesQueuedMax   = 32                       // of one token
+	keyQueriesMax      = queriesQueuedMax / 4     // of one token that run, or are in that queue; others wait for those
 	pipelinesQueuedMax = engine.PipelinesMax + 64 // steps, and requests for new pipelines
 )

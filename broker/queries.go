@@ -13,8 +13,21 @@ import (
 	"ayder/query"
 )
 
+var errKeyQueriesWait = problem.Overloaded.With("too many queries by key are waiting for a worker; try again")
+
 // Evaluate runs a query or join over the messages that are visible now, and returns its result.
 func (c *Call) Evaluate(t *eval.Task) (answer []byte, err error) {
+	owner := any(c.Scope)
+	if c.BodyBytes <= statementBytesShort && t.ReadsByKey(c.broker.Engine()) {
+		// The workers' queue is short because a scan may take long. These take microseconds, so any number may wait
+		// in front of it, as far as the memory for waiting calls goes.
+		turn := c.broker.keyQueries.Claim(c.Scope)
+		defer turn.Release()
+		if !c.claimWithin(t.Timeout-time.Duration(netpoll.Now()-t.Began), turn, turnBytes, nil) {
+			return nil, errKeyQueriesWait
+		}
+		owner = [2]any{c.broker.keyQueries, c.Scope} // the token's scans may have filled its own places
+	}
 	if t.Inputs, err = c.findInputs(t.Sources()); err != nil {
 		return nil, err
 	}
@@ -22,7 +35,7 @@ func (c *Call) Evaluate(t *eval.Task) (answer []byte, err error) {
 	t.CheckSchema = func(s *engine.Schema) error { return c.checkSchema(s, c.broker.formOf) }
 	ctx, cancel := context.WithTimeout(c.ctx, t.Timeout-time.Duration(netpoll.Now()-t.Began))
 	defer cancel()
-	err = c.broker.queryWorkers.Do(ctx, c.Scope, func(w *eval.Worker) (err error) {
+	err = c.broker.queryWorkers.Do(ctx, owner, func(w *eval.Worker) (err error) {
 		if slices.ContainsFunc(t.Inputs, c.broker.lostRocket) {
 			return ErrNotLeader
 		}
@@ -53,16 +66,16 @@ func (c *Call) ParseSQL(bytes int, job func(Reader) error) error {
 	return c.broker.parseLong(c.ctx, c.Scope, job)
 }
 
-// ParseSQL is Call.ParseSQL in the manner of Loop.OffloadRead. A connection must have only one such job at a time.
-func (l *Loop) ParseSQL(scope *auth.Scope, bytes int, job func(Reader) error, done func(error)) error {
+// ParseSQL is Call.ParseSQL in the manner of Loop.OffloadAnyway. A connection must have only one such job at a time.
+func (l *Loop) ParseSQL(scope *auth.Scope, bytes int, job func(Reader) error, done func(error)) {
 	if bytes <= statementBytesShort {
-		return l.OffloadRead(ShortRead, job, done)
+		l.OffloadAnyway(ShortRead, job, done)
+		return
 	}
 	go func() {
 		err := l.broker.parseLong(l.broker.lifetime, scope, job)
 		l.net.Post(func() { done(err) })
 	}()
-	return nil
 }
 
 func (b *Broker) parseLong(ctx context.Context, scope *auth.Scope, job func(Reader) error) error {

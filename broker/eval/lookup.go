@@ -81,7 +81,7 @@ func (t *Task) openTable(topic *engine.Topic, source *query.Source) (*openTable,
 	table.reader = pausingReader{t.reader(0, t.worker), t.pause}
 	table.aim()
 	err := t.catchUp(table)
-	table.page = (scanPage{})
+	table.page = scanPage{}
 	if err != nil {
 		table.close()
 		return nil, err

@@ -11,6 +11,17 @@ import (
 // errRowRemoved is rare, since the rows are pinned.
 var errRowRemoved = problem.Truncated.With("compaction has removed rows before the query came to them; run it again")
 
+// ReadsByKey reports whether the task scans nothing, because it names the keys of all rows that it reads.
+func (t *Task) ReadsByKey(e *engine.Engine) bool {
+	for i, s := range t.Sources() {
+		topic := e.Topic([]byte(s.Topic))
+		if t.readsRows(i) && (s.OnlyKeys == nil || s.Changes || topic == nil || !topic.Compacted()) {
+			return false
+		}
+	}
+	return t.readsRows(0)
+}
+
 // narrowToCurrentRows leaves only the newest message of each key in the input's compacted topics, as of now, unless
 // the source asks for the changes. Compaction keeps those messages until the task ends.
 func (t *Task) narrowToCurrentRows(in *Input) error {
