@@ -174,7 +174,11 @@ func (r *ranking) sort() (wanted int) {
 	for i := range from {
 		from[i] = int32(i)
 	}
+	words := r.order[0].sortWords(r.rows, r.pause)
 	slices.SortFunc(from, paced(func(i, j int32) int {
+		if words[i] != words[j] {
+			return cmp.Compare(words[i], words[j])
+		}
 		a, b := r.rows[i].keys, r.rows[j].keys
 		if order := r.compare(a, b); order != 0 {
 			return order

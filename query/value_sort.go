@@ -1,0 +1,55 @@
+package query
+
+import (
+	"encoding/binary"
+	"math"
+)
+
+// sortWords returns a number for the first key of each row, such that a row with a lower number comes first. Rows with
+// the same number must be compared. Comparing keys takes cache misses, and for times in text, parsing them.
+//
+// All numbers are 0 unless the keys that are not null are of one class.
+func (k *SortKey) sortWords(rows []rankedRow, pause func()) []uint64 {
+	words, common := make([]uint64, len(rows)), noClass
+	for i := range rows {
+		if i%pacedItems == pacedItems-1 {
+			pause()
+		}
+		v := &rows[i].keys[0]
+		if v.kind <= Null {
+			if !k.NullsFirst {
+				words[i] = math.MaxUint64
+			}
+			continue
+		}
+		word, class := k.sortWord(v)
+		if class == noClass || (common != noClass && class != common) {
+			clear(words)
+			break
+		}
+		if k.Descending {
+			word = ^word
+		}
+		words[i], common = word, class
+	}
+	return words
+}
+
+// sortWord never orders two values of a class against compare. It gives noClass for one that has no such word.
+func (k *SortKey) sortWord(v *Value) (uint64, rankClass) {
+	var word [8]byte
+	class, t := classify(v)
+	switch {
+	case class == numberClass:
+		appendSortable(word[:0], v.nearestFloat())
+	case k.rules.former():
+		return 0, noClass
+	case class == timeClass && !k.asText:
+		appendSortable(word[:0], float64(t.Int())+float64(t.nanos)/1e9)
+	case class == textClass && v.kind == String && (len(v.text) < 2 || v.text[1] != ':'): // see orderWords
+		copy(word[:], v.text)
+	default:
+		return 0, noClass
+	}
+	return binary.BigEndian.Uint64(word[:]), class
+}
