@@ -58,22 +58,39 @@ func exp(x pair) float64 {
 }
 
 // Ln is the natural logarithm. Like the others, it is NaN unless x is positive and finite.
-func Ln(x float64) float64 { return ln(x).hi }
+func Ln(x float64) float64 {
+	if l := quickLn(x); l.isSettled() {
+		return l.hi
+	}
+	return ln(x).hi
+}
 
 // Log2 is the binary logarithm.
-func Log2(x float64) float64 { return ln(x).div(ln2).hi }
+func Log2(x float64) float64 { return logarithm(x, ln2) }
 
 // Log10 is the decimal logarithm.
-func Log10(x float64) float64 { return ln(x).div(ln10).hi }
+func Log10(x float64) float64 { return logarithm(x, ln10) }
+
+func logarithm(x float64, lnOfBase pair) float64 {
+	if l := quickLn(x).div(lnOfBase); l.isSettled() {
+		return l.hi
+	}
+	return ln(x).div(lnOfBase).hi
+}
+
+// nearOne returns m and twos such that x is m·2^twos, and m is from √½ to √2.
+func nearOne(x float64) (m float64, twos int) {
+	if m, twos = math.Frexp(x); m < math.Sqrt2/2 {
+		return m + m, twos - 1
+	}
+	return m, twos
+}
 
 func ln(x float64) pair {
 	if !(x > 0 && x <= math.MaxFloat64) {
 		return single(math.NaN())
 	}
-	m, twos := math.Frexp(x)
-	if m < math.Sqrt2/2 {
-		m, twos = m+m, twos-1
-	}
+	m, twos := nearOne(x)
 	s := sum(m, -1).div(sum(m, 1))
 	half := polynomial(s.mul(s), oddSeries).mul(s)
 	return half.add(half).add(ln2.mul(single(float64(twos))))
