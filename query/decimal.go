@@ -85,7 +85,7 @@ func eightDigits(w uint64) int64 {
 func longNumber(text []byte) Value {
 	switch d, ok := readWide(text); {
 	case ok && d.places > 0 && text[len(text)-1] != '0':
-		return Value{kind: Decimal, bits: math.Float64bits(d.float()), text: text}
+		return d.value(text)
 	case ok && d.places == 0 && d.high == 0 && !d.negative:
 		return UintValue(d.low)
 	}

@@ -64,6 +64,9 @@ func (d wideDecimal) times(factor, plus uint64) wideDecimal {
 // wide is an exact number as a wideDecimal, if it has at most 38 digits. Zeros may be at the end of its fraction.
 func (v *Value) wide() (d wideDecimal, ok bool) {
 	if v.kind == Decimal && v.places == 0 {
+		if d, ok = v.hinted(); ok {
+			return d, true
+		}
 		if d, ok = readWide(v.text); ok {
 			return d, true
 		}
@@ -72,6 +75,29 @@ func (v *Value) wide() (d wideDecimal, ok bool) {
 	}
 	var buf digitBuffer
 	return v.digits(buf[:0]).wide()
+}
+
+// value is the Decimal of d's text, which has more digits than a float64 holds, and whose fraction does not end in 0.
+func (d wideDecimal) value(text []byte) Value {
+	return Value{kind: Decimal, nanos: d.hint(), bits: math.Float64bits(d.float()), text: text}
+}
+
+// hint spares a Decimal from being parsed again. It has the places in its lowest byte, and above them the lowest bits
+// of the digits, which are what the nearest float lacks. A Decimal without a hint has 0.
+func (d wideDecimal) hint() int32 { return int32(d.low<<8) | int32(d.places) }
+
+func (v *Value) hintedPlaces() int { return int(uint8(v.nanos)) }
+
+// hinted is a Decimal from its float and its hint, if it has one, and up to 18 digits.
+func (v *Value) hinted() (d wideDecimal, ok bool) {
+	f, places := math.Float64frombits(v.bits), v.hintedPlaces()
+	scaled := math.Abs(f) * math.Pow10(places) // off by a few thousand at most
+	if places == 0 || scaled >= 1<<62 {
+		return d, false
+	}
+	n := int64(scaled)
+	n += int64((v.nanos - int32(n<<8)) >> 8)
+	return wideDecimal{low: uint64(n), places: places, negative: f < 0}, true
 }
 
 func (d digits) wide() (w wideDecimal, ok bool) {
@@ -168,31 +194,22 @@ func (z *longDecimal) setSum(x, y wideDecimal) {
 	}
 }
 
-// dropZero takes one off the end of the fraction, if it has one.
-func (z *longDecimal) dropZero() bool {
-	w := &z.words
-	if z.places == 0 || w[0]&1 != 0 || (w[0]%5+w[1]%5+w[2]%5+w[3]%5)%5 != 0 { // 2^64 is 1 modulo 5
-		return false
+// dropZeros takes them off the end of the fraction.
+func (z *longDecimal) dropZeros() {
+	// 2^64 is 1 modulo 5. One test for both factors is easier to predict than two.
+	for w := &z.words; z.places > 0 && w[0]&1|(w[0]%5+w[1]%5+w[2]%5+w[3]%5)%5 == 0; z.places-- {
+		rest := uint64(0)
+		for i := len(w) - 1; i >= 0; i-- {
+			w[i], rest = bits.Div64(rest, w[i], 10)
+		}
 	}
-	rest := uint64(0)
-	for i := len(w) - 1; i >= 0; i-- {
-		w[i], rest = bits.Div64(rest, w[i], 10)
-	}
-	z.places--
-	return true
 }
 
-// wide is z if that has at most 38 digits, not counting zeros at the end of its fraction.
+// wide is z if that has at most 38 digits.
 func (z *longDecimal) wide() (d wideDecimal, ok bool) {
-	for w, limit := &z.words, &widePowers[exactDigitsMax]; ; {
-		below := w[1] < limit.high || (w[1] == limit.high && w[0] < limit.low)
-		if below && w[2]|w[3] == 0 && z.places <= exactDigitsMax {
-			return wideDecimal{w[1], w[0], z.places, z.negative}, true
-		}
-		if !z.dropZero() {
-			return d, false
-		}
-	}
+	w, limit := &z.words, &widePowers[exactDigitsMax]
+	below := w[1] < limit.high || (w[1] == limit.high && w[0] < limit.low)
+	return wideDecimal{w[1], w[0], z.places, z.negative}, below && w[2]|w[3] == 0 && z.places <= exactDigitsMax
 }
 
 // reciprocal is that of a power of ten, rounded down: its first 64 bits times 2^exponent.

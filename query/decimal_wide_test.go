@@ -57,7 +57,10 @@ func TestSumsTakeDecimalsAsTheirDigits(t *testing.T) {
 	for range 2000 {
 		var got, want total
 		for range 3 {
-			v := decimalValue([]byte(randomWideText(random)))
+			v := NumberValue([]byte(randomWideText(random)))
+			if v.kind != Decimal {
+				v = decimalValue(v.AppendJSON(nil))
+			}
 			got.addDecimal(&v)
 			if want.addDigits(&v); got != want {
 				t.Fatalf("after %s: %+v, want %+v", v.text, got, want)

@@ -189,11 +189,17 @@ func (c *calculator) calculateWide(op byte, v, w *Value) (Value, bool) {
 		y.negative = y.negative != (op == '-')
 		z.setSum(x, y)
 	}
-	if d, ok := z.wide(); ok {
-		var buf digitBuffer
-		return c.digitsValue(d.digits(buf[:0])), true
+	z.dropZeros()
+	d, isExact := z.wide()
+	if !isExact {
+		return finite(z.float()), true
 	}
-	return finite(z.float()), true
+	var buf digitBuffer
+	text := c.keep(d.digits(buf[:0]).appendTo(c.texts, exactDigitsMax))
+	if d.places > 0 && len(text) > len("-.")+floatDigits {
+		return d.value(text), true
+	}
+	return NumberValue(text), true
 }
 
 // divideWide is calculateWide for % and //.

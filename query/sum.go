@@ -57,19 +57,21 @@ func (t *total) addValue(v *Value) {
 
 // addDecimal takes a shorter way than addDigits for the usual numbers, and for those with too many places.
 func (t *total) addDecimal(v *Value) {
-	switch d, ok := readWide(v.text); {
-	case ok && d.places > sumPlaces && v.text[len(v.text)-1] != '0':
+	if v.hintedPlaces() > sumPlaces {
 		t.addRounded(v.nearestFloat())
-	case ok && d.places <= sumPlaces && d.high < uint64(powersOfTen[d.places]):
-		whole, fraction := bits.Div64(d.high, d.low, uint64(powersOfTen[d.places]))
-		u := total{low: whole, fraction: int64(fraction) * powersOfTen[sumPlaces-d.places]}
-		if d.negative {
-			u.negate()
-		}
-		t.addTotal(&u)
-	default:
-		t.addDigits(v)
+		return
 	}
+	d, ok := v.wide()
+	if !ok || d.places > sumPlaces || d.high >= uint64(powersOfTen[d.places]) {
+		t.addDigits(v)
+		return
+	}
+	whole, fraction := bits.Div64(d.high, d.low, uint64(powersOfTen[d.places]))
+	u := total{low: whole, fraction: int64(fraction) * powersOfTen[sumPlaces-d.places]}
+	if d.negative {
+		u.negate()
+	}
+	t.addTotal(&u)
 }
 
 func (t *total) addDigits(v *Value) {

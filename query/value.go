@@ -56,7 +56,7 @@ type Value struct {
 	kind    Kind
 	variant uint8
 	places  uint8  // after the point of a Decimal, if it is known to have at most floatDigits digits
-	nanos   int32  // of a Time or Duration; of Months, their number
+	nanos   int32  // of a Time or Duration; of Months, their number; of a Decimal, see wideDecimal.hint
 	bits    uint64 // of the first two, the seconds; of Months, further microseconds; of a Decimal, the nearest float64
 	text    []byte
 }
