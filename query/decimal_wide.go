@@ -10,7 +10,8 @@ import (
 )
 
 // wideDecimal is a number of up to 38 digits: ±(high·2^64 + low) / 10^places. It is for those that are not small, such
-// as a double in JSON, which has 16 or 17 digits, and the product of two. Nothing here allocates.
+// as a double in JSON, which has 16 or 17 digits, and the product of two. Unlike a big.Int, it is
+// not allocated.
 type wideDecimal struct {
 	high, low uint64
 	places    int // at most exactDigitsMax
@@ -71,7 +72,7 @@ func (v *Value) wide() (d wideDecimal, ok bool) {
 			return d, true
 		}
 	} else if s, ok := v.small(); ok {
-		return wideDecimal{low: uint64(max(s.n, -s.n)), places: s.places, negative: s.n < 0}, true
+		return s.wide(), true
 	}
 	var buf digitBuffer
 	return v.digits(buf[:0]).wide()
@@ -216,18 +217,17 @@ func (z *longDecimal) wide() (d wideDecimal, ok bool) {
 type reciprocal struct {
 	bits     uint64
 	exponent int
+	power    *big.Int // itself
 }
 
 var reciprocals = func() (all [2*exactDigitsMax + 1]reciprocal) {
 	for places := range all {
-		power, n := bigPowerOfTen(places), new(big.Int)
+		power, n := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(places)), nil), new(big.Int)
 		shift := 63 + n.Sub(power, big.NewInt(1)).BitLen()
-		all[places] = reciprocal{n.Quo(n.Lsh(big.NewInt(1), uint(shift)), power).Uint64(), -shift}
+		all[places] = reciprocal{n.Quo(n.Lsh(big.NewInt(1), uint(shift)), power).Uint64(), -shift, power}
 	}
 	return all
 }()
-
-func bigPowerOfTen(n int) *big.Int { return new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(n)), nil) }
 
 // float is the nearest float64. It multiplies the first 64 bits by a reciprocal, as in Lemire's "Number parsing at a
 // gigabyte per second". That is a little too low, which matters only near the middle between two floats.
@@ -259,5 +259,5 @@ func (z *longDecimal) floatByDivision() float64 {
 	for i, word := range z.words {
 		binary.BigEndian.PutUint64(digits[len(digits)-8*(i+1):], word)
 	}
-	return roundedQuotient(new(big.Int).SetBytes(digits[:]), bigPowerOfTen(z.places))
+	return roundedQuotient(new(big.Int).SetBytes(digits[:]), reciprocals[z.places].power)
 }

@@ -217,6 +217,9 @@ func (v Value) toTime() (Value, bool) {
 	if v.kind == String {
 		return parseTime(v.text)
 	}
+	if v.kind == Time && v.variant != localTime && v.Int() > -timeMsMax/1000 && v.Int() < timeMsMax/1000 {
+		return v, true
+	}
 	t, ok := instantOf(v)
 	at := TimeAt(t.ms/1000, t.ms%1000*1e6+int64(t.ns))
 	switch v.variant {

@@ -3,7 +3,6 @@ package query
 import (
 	"math"
 	"strings"
-	"time"
 )
 
 // castFunc converts a value that is not NULL. It may return unfit.
@@ -129,6 +128,8 @@ func castToInteger(lowest, highest Value) castFunc {
 		switch {
 		case !ok:
 			return unfit
+		case n.kind == Int && highest.kind == Int && n.Int() >= lowest.Int() && n.Int() <= highest.Int():
+			return n
 		case n.kind == Float:
 			n = wholeFloat(FloatValue(math.RoundToEven(n.Float())))
 		}
@@ -202,7 +203,7 @@ func castToInstant(c *calculator, v *Value) Value { return castToTime(c, v).as(0
 // castToDate gives text such as 2024-03-10, which is how JSON has dates, and is a time wherever one is needed.
 func castToDate(c *calculator, v *Value) Value {
 	if t, ok := v.toTime(); ok {
-		return StringValue(c.keep(t.utc().AppendFormat(c.texts, time.DateOnly)))
+		return StringValue(c.keep(t.appendDate(c.texts)))
 	}
 	return unfit
 }

@@ -25,7 +25,9 @@ func appendAsText(b []byte, v *Value) []byte {
 	case Float:
 		return appendDoubleText(b, v.Float())
 	case Time:
-		return v.utc().AppendFormat(b, "2006-01-02 15:04:05.999999999")
+		b = v.utc().AppendFormat(b, time.RFC3339Nano)
+		b[bytes.LastIndexByte(b, 'T')] = ' '
+		return b[:len(b)-len("Z")]
 	case Duration:
 		return appendIntervalText(b, *v)
 	case Months:
@@ -39,6 +41,12 @@ func appendAsText(b []byte, v *Value) []byte {
 }
 
 func (v *Value) utc() time.Time { return time.Unix(v.Int(), int64(v.nanos)).UTC() }
+
+// appendDate appends that of a Time. Package time is several times as fast for RFC 3339 as for any other layout.
+func (v *Value) appendDate(b []byte) []byte {
+	b = v.utc().AppendFormat(b, time.RFC3339)
+	return b[:len(b)-len("T00:00:00Z")]
+}
 
 func appendDoubleText(b []byte, f float64) []byte {
 	if a := math.Abs(f); a != 0 && (a < 1e-4 || a >= 1e16) {
@@ -84,6 +92,10 @@ func parseBool(text []byte) (Value, bool) {
 // parseNumber reads a number exactly. Beyond JSON's forms it takes spaces around it, "+1", "007", ".5" and "5.". The
 // result may keep text.
 func parseNumber(text []byte) (Value, bool) {
+	if len(text) > 0 && text[0] != '0' && countDigits(text) == len(text) {
+		v := NumberValue(text)
+		return v, v.isNumber()
+	}
 	text = bytes.TrimSpace(text)
 	r := timeReader{left: text}
 	take := func() []byte {

@@ -118,12 +118,19 @@ func (c *calculator) setSmall(v *Value, d smallDecimal) {
 		return
 	}
 	text := c.smallText(d)
-	if len(text) > floatDigits+1 {
+	switch {
+	case len(text) > len("-.")+floatDigits && d.n%10 != 0:
+		*v = d.wide().value(text)
+	case len(text) > floatDigits+1:
 		*v = NumberValue(text)
-		return
+	default:
+		v.kind, v.places = Decimal, uint8(d.places)
+		v.bits, v.text = math.Float64bits(float64(d.n)/float64(powersOfTen[d.places])), text // as NumberValue would
 	}
-	v.kind, v.places = Decimal, uint8(d.places)
-	v.bits, v.text = math.Float64bits(float64(d.n)/float64(powersOfTen[d.places])), text // as NumberValue would
+}
+
+func (d smallDecimal) wide() wideDecimal {
+	return wideDecimal{low: uint64(max(d.n, -d.n)), places: d.places, negative: d.n < 0}
 }
 
 // smallText writes a number that has a fraction, from its last digit to its first.

@@ -19,7 +19,7 @@ type formatItem struct {
 }
 
 // timeNumbers are the specifiers that stand for numbers.
-var timeNumbers = map[byte]struct {
+var timeNumbers = [256]struct {
 	width, lowest, highest int
 	of                     func(time.Time) int
 }{
@@ -109,8 +109,8 @@ func (item formatItem) appendTo(b []byte, t time.Time, zone *zones.Zone, offset 
 	case item.letter == 'Z':
 		return append(b, zone.Name()...)
 	}
-	number, ok := timeNumbers[item.letter]
-	if !ok {
+	number := &timeNumbers[item.letter]
+	if number.width == 0 {
 		return t.AppendFormat(b, timeWords[item.letter])
 	}
 	n := int64(number.of(t))

@@ -173,12 +173,17 @@ func (d *jsonDecoder) string(b []byte, i int, n *PathTree) int {
 	}
 	text := b[i+1 : end-1]
 	if !plain {
-		start := len(d.text)
-		d.text = jsonscan.AppendText(d.text, text)
-		text = d.text[start:]
+		text = d.unescape(text)
 	}
 	d.finds.Set(n, StringValue(text))
 	return end
+}
+
+// unescape returns what the content of a string stands for.
+func (d *jsonDecoder) unescape(text []byte) []byte {
+	start := len(d.text)
+	d.text = jsonscan.AppendText(d.text, text)
+	return d.text[start:]
 }
 
 // jsonValue is what a well-formed value other than a string says.

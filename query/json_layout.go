@@ -31,8 +31,10 @@ func (d *jsonDecoder) match(b []byte, dst []Value) bool {
 		at, n := &spans[i], (*PathTree)(fields[i].(*layoutField))
 		switch v := &dst[n.Here[0]]; {
 		case at.To == 0:
-		case at.Escaped || n.Children != nil || len(n.Here) > 1:
+		case n.Children != nil || len(n.Here) > 1:
 			d.value(b, at.From, n, 0)
+		case at.Escaped:
+			v.kind, v.text = String, d.unescape(b[at.From+1:at.To-1])
 		case b[at.From] == '"':
 			v.kind, v.text = String, b[at.From+1:at.To-1]
 		case b[at.From] > '9' || !v.setShortNumber(b[:at.To], at.From):

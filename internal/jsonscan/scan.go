@@ -18,7 +18,7 @@ const depthMax = 10_000
 //   - no state function per byte: the text is walked by index, one function per kind of token;
 //   - strings, which are most of any body, are scanned eight bytes at a time (SWAR: "a byte below 0x20, a quote or a
 //     backslash" is three subtractions and some masks on one word);
-//   - nesting is one bit per level, object or array, in a fixed array: no recursion, so deep nesting costs no more than
+//   - nesting is one bit per level, object or array: no recursion, so deep nesting costs no more than
 //     its bytes.
 //
 // Rejected: simdjson and its Go ports (assembly, and they build an index we do not need), validators that recurse, and
@@ -26,7 +26,19 @@ const depthMax = 10_000
 // kept as they are.
 type Scanner struct {
 	depth int
-	kinds [depthMax/64 + 1]uint64 // bit n: level n+1 is an object
+	kinds uint64                   // bit n: level n+1 is an object
+	deep  *[depthMax / 64]uint64 // the same beyond 64 levels. It is made when needed, so that a new Scanner is cheap
+}
+
+// kindsAt returns the word that has the bit of a level.
+func (s *Scanner) kindsAt(level int) *uint64 {
+	if level < 64 {
+		return &s.kinds
+	}
+	if s.deep == nil {
+		s.deep = new([depthMax / 64]uint64)
+	}
+	return &s.deep[level/64-1]
 }
 
 // Valid reports whether b is one JSON value with nothing but white space around it.
@@ -93,7 +105,7 @@ func (s *Scanner) next(b []byte, i int) int {
 		return -1
 	}
 	level := s.depth - 1
-	object := s.kinds[level>>6]>>(level&63)&1 == 1
+	object := *s.kindsAt(level)>>(level&63)&1 == 1
 	switch c := b[i]; {
 	case c == ',' && object:
 		return s.value(b, skipName(b, SkipSpace(b, i+1)))
@@ -111,10 +123,10 @@ func (s *Scanner) push(object bool, i int) int {
 	if s.depth == depthMax {
 		return -1
 	}
-	bit := uint64(1) << (s.depth & 63)
-	s.kinds[s.depth>>6] &^= bit
+	kinds, bit := s.kindsAt(s.depth), uint64(1)<<(s.depth&63)
+	*kinds &^= bit
 	if object {
-		s.kinds[s.depth>>6] |= bit
+		*kinds |= bit
 	}
 	s.depth++
 	return i
