@@ -132,6 +132,7 @@ func New(o Options) *Broker {
 		Parallel: n, Started: queries, Queued: 2*queriesQueuedMax + queries - 1, // one token gets half
 		StandIns: queries, // a query that waits still holds its state
 		Prepare:  o.Background, NewReader: b.newReader,
+		Cores: func() int { return o.Cores - b.pipelineWorkers.Working() },
 	})
 	b.keyQueries = budget.NewSemaphore((2*keyQueriesMax - 1) * turnBytes)
 	b.pipelineWorkers = eval.NewPool(eval.PoolOptions{

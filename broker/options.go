@@ -68,6 +68,7 @@ type Options struct {
 	KeepClockNotes  func(*ClockNotes) error // makes them durable for the next run; may be nil
 
 	QueryWorkers int    // queries that run at a time; 0: QueryWorkersFor all processors
+	Cores        int    // that queries may use while nothing else wants them; 0: each uses one
 	Background   func() // makes the calling thread one that interrupts no other; may be nil
 
 	Window          *congestion.Window // of the log's commits; it limits each loop's batches, and the rounds

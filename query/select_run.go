@@ -59,7 +59,11 @@ func (p *Program) run(
 // scanRecords is the hot loop. A statement is not continued from where it has stopped, so unlike execution.take, it
 // notes no offsets and looks at the limits only now and then.
 func (r *selectRun) scanRecords(messages iter.Seq[*Message]) error {
+	replays := false
 	for m := range messages {
+		if m.decoded != nil && !replays {
+			r.decoder, replays = &replayDecoder{Decoder: r.decoder, run: r.evaluator}, true
+		}
 		if r.work >= checkedWork {
 			if r.result.TruncatedBy = r.checkLimits(); r.result.TruncatedBy != "" {
 				break

@@ -185,7 +185,7 @@ func (s *Server) brokerOptions() broker.Options {
 		ReadCost: st.log.ReadCost, Remote: st.remote,
 		Slow: s.slow, NoInodes: st.log.OutOfInodes,
 		Shortage: st.shortage, ShortBatchBytes: aof.ShortBatchBytes, FrameBytesMax: frameBytesMax(c),
-		QueryWorkers: broker.QueryWorkersFor(cores), Background: background,
+		QueryWorkers: broker.QueryWorkersFor(cores), Cores: cores, Background: background,
 		Window: st.window(), CommitTimeoutNs: int64(c.CommitTimeout), BusyPollNs: busyPollNs(s.o.root(), c, cores),
 		AutoCreate: c.AutoCreate, DefaultPartitions: uint32(c.PartitionsDefault), GroupRetention: c.GroupRetention,
 		Recovered: st.checkpoints.newest.Load(), Memory: c.Budget(), MemoryFull: st.memoryFull,

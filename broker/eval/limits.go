@@ -44,6 +44,14 @@ const (
 	mergePagesBytes    = 4 << 20   // bytes of messages after which a merge copies no more, over all partitions
 )
 
+// Limits of reading ahead, on idle cores.
+const (
+	aheadAfterBytes = 4 << 20                // that a scan reads first, so that a short one pays nothing
+	aheadHelpersMax = 3                      // of one query; more would wait for its own worker, which does a quarter
+	aheadPagesEach  = 4                      // in the queue, for each of them
+	aheadCalm       = 100 * time.Millisecond // without a producer, until they come back
+)
+
 // Limits of tables.
 const (
 	tableIdleTime     = 10 * time.Minute // after which an index that nobody uses is dropped

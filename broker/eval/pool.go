@@ -37,6 +37,8 @@ type PoolOptions struct {
 	StandIns  int    // jobs that have begun beyond Started, because others have had to wait for the tier store
 	Prepare   func() // if set, each worker has a thread of its own and calls this on it first
 	NewReader func() Reader
+	// Cores, if set, returns how many cores other pools leave. Idle workers help the running jobs on those.
+	Cores func() int
 }
 
 // Pool is a set of goroutines for work that a loop must not do, because it takes long or waits for the disk.
@@ -45,6 +47,7 @@ type Pool struct {
 	options PoolOptions
 	jobs    chan func(*Worker)
 	extra   chan func(*Worker) // see AddAnyway
+	helps   chan func()        // see lend
 	turns   chan struct{}      // holds a token for each job that runs now
 	slots   *budget.Semaphore  // for the jobs of Do, until they end or are replaced
 	quit    chan struct{}
@@ -55,6 +58,8 @@ type Pool struct {
 	idle []*Worker // one for each goroutine that has no job
 
 	standIns atomic.Int64
+	lent     atomic.Int64  // workers
+	helped   atomic.Uint64 // pages that they have decoded
 	running  atomic.Int64
 	ended    atomic.Uint64
 	refused  atomic.Uint64 // the queue was full, or the turn did not come in time
@@ -81,7 +86,7 @@ func (w *Worker) Reader() Reader { return w.readers[0] }
 func NewPool(o PoolOptions) *Pool {
 	return &Pool{
 		options: o, jobs: make(chan func(*Worker), o.Queued), extra: make(chan func(*Worker)),
-		turns: make(chan struct{}, o.Parallel), quit: make(chan struct{}),
+		turns: make(chan struct{}, o.Parallel), helps: make(chan func()), quit: make(chan struct{}),
 		slots: budget.NewSemaphore((o.Started + o.Queued) * slotBytes),
 	}
 }
@@ -171,6 +176,9 @@ func (p *Pool) work() {
 		select {
 		case job = <-p.jobs:
 		case job = <-p.extra:
+		case help := <-p.helps:
+			p.runLent(help)
+			continue
 		case <-p.quit:
 			return
 		}

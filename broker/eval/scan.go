@@ -76,6 +76,7 @@ type scan struct {
 	pageBytes int          // of each partition, in the merge of a pattern
 	pause     func()       // called before a page is read, may be nil
 	proceed   func() error // called now and then while it seeks; an error ends the scan
+	ahead     *readAhead   // for byPartition; may be nil
 	err       error        // why the messages ended early
 }
 
@@ -111,7 +112,8 @@ func (s *scan) byPartition(env *Env) iter.Seq[*query.Message] {
 		s.rewind()
 		for i := 0; i < len(s.extents) && s.err == nil; i++ {
 			for at := &s.extents[i]; at.next < at.end; {
-				if !s.yieldPage(at, scanPageMessages, &m, yield) {
+				if !s.yieldPage(at, scanPageMessages, &m, yield) ||
+					(s.ahead.begins(s.page) && !s.ahead.yieldPages(s, s.extents[i:], yield)) {
 					return
 				}
 			}
@@ -232,6 +234,9 @@ type scanPage struct {
 	record   record.Record
 	large    int // bytes of key and value above which they are left out; 0: never
 
+	packs  bool // compressed sections go to packed
+	packed packedBatches
+
 	failed error // during fill
 }
 
@@ -253,13 +258,17 @@ func (p *scanPage) reset() {
 		p.bytes = nil
 	}
 	p.bytes, p.messages = p.bytes[:0], p.messages[:0]
+	p.packed.reset()
 }
+
+// count is the number of messages, with those that are packed.
+func (p *scanPage) count() int { return len(p.messages) + p.packed.messages }
 
 // fill adds messages from at.next on until the page reaches the given number of messages or bytes. It adds none only at
 // the end of the extent. pass advances at.next past deleted messages.
 func (p *scanPage) fill(r Reader, at *extent, most, mostBytes int, pass func() error) error {
 	at.skipReplaced()
-	for had := len(p.messages); len(p.messages) == had && at.next < at.end; at.skipReplaced() {
+	for had := p.count(); p.count() == had && at.next < at.end; at.skipReplaced() {
 		_, err := r.Read(at.stream, at.next, at.end, true, func(sec record.Section) bool {
 			return p.add(at, &sec, most, mostBytes)
 		})
@@ -270,7 +279,7 @@ func (p *scanPage) fill(r Reader, at *extent, most, mostBytes int, pass func() e
 			p.failed = nil
 			return err
 		}
-		if len(p.messages) == had && at.next < at.end {
+		if p.count() == had && at.next < at.end {
 			if err := pass(); err != nil {
 				return err
 			}
@@ -292,14 +301,21 @@ func (p *scanPage) add(at *extent, sec *record.Section, most, mostBytes int) boo
 	case IsGap(sec):
 		at.next = sec.Base
 	}
+	if p.packed.messages > 0 && !sec.IsCompressed() { // packed batches follow each other without a gap
+		if p.failed = p.unpack(); p.failed != nil {
+			return false
+		}
+	}
 	if sec.Base > at.next {
 		return false
 	}
 	if sec.IsCompressed() {
-		if err := p.addBatch(at, sec); err != nil {
+		if p.packs {
+			p.packed.add(at, *sec)
+		} else if err := p.addBatch(at, sec); err != nil {
 			p.failed = ReadProblem(err)
 		}
-		return p.failed == nil && len(p.messages) < most && len(p.bytes) < mostBytes
+		return p.failed == nil && p.count() < most && len(p.bytes)+p.packed.plainBytes < mostBytes
 	}
 	it := at.recordsOf(sec)
 	for at.next < at.end && it.Read(&p.record) {

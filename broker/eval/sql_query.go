@@ -122,6 +122,7 @@ func (q *SQLQuery) run(t *Task, w *Worker, limits query.Limits) (*query.Rows, er
 			s.extents[j].headers = headers
 		}
 		if clock, joined := clocks[i]; !joined {
+			s.ahead = q.newReadAhead(t, i)
 			sources = append(sources, s.byPartition(t.env))
 		} else if err := t.reserveMerge(s); err != nil {
 			return nil, err

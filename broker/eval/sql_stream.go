@@ -86,6 +86,7 @@ func (s *rowStream) write(rows *query.Rows) error {
 
 // flush sends the chunk, and waits until the client can take another. That time is not the query's.
 func (s *rowStream) flush() (err error) {
+	s.task.ahead.shed() // the client may take minutes
 	s.task.pause()
 	t, began := s.task, netpoll.Now()
 	t.worker.leave(func() {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"runtime/debug"
 	"strings"
+	"sync"
 	"time"
 
 	"ayder/broker/problem"
@@ -53,8 +54,10 @@ type Task struct {
 	indexes []*tableIndex // that it has opened
 	atEnd   []func()
 
-	verdicts map[uint32]error // of CheckSchema, by id
-	refusal  error            // the first of them
+	ahead *readAhead // the one that is at work, or nil
+
+	verdicts sync.Map // of CheckSchema, by id; helpers read them
+	refusal  error    // the first of them
 }
 
 // Run evaluates the task until ctx ends and returns the answer as JSON. A bug fails the request, not the process,
@@ -71,7 +74,6 @@ func (t *Task) Run(ctx context.Context, env *Env, w *Worker) (answer []byte, err
 	t.worker = w
 	t.memory = queryClaim{budget: env.QueryMemory}
 	defer t.end()
-	t.verdicts = map[uint32]error{}
 	t.resumed = netpoll.Now()
 	t.produced = env.Produced()
 	t.reportAt = t.Began + int64(queryProgressEvery)
@@ -217,10 +219,12 @@ func (t *Task) schemaByID(id uint32) (schema.Schema, bool) {
 
 // checkSchema remembers its verdicts, because a decoder asks for a refused id with every message.
 func (t *Task) checkSchema(id uint32) error {
-	err, known := t.verdicts[id]
+	verdict, known := t.verdicts.Load(id)
+	err, _ := verdict.(error)
 	if s := t.env.Engine.SchemaByID(id); s != nil && !known {
 		err = t.CheckSchema(s)
-		t.verdicts[id], t.refusal = err, cmp.Or(t.refusal, err)
+		t.verdicts.Store(id, err)
+		t.refusal = cmp.Or(t.refusal, err)
 	}
 	return err
 }
