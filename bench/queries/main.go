@@ -2,12 +2,13 @@
 //
 //	go run ./bench/queries [flags] [PART...]
 //
-// Without a part it runs both:
+// Without a part it runs all:
 //
 //	cpu        the statements of tuned.sql and untuned.sql, by the server and by DuckDB, in turns; see README.md
+//	cores      the wall time of groupings over one partition, on all cores and on one
 //	producers  the latency of synced writes, alone and beside queries
 //
-// With -old, both also measure another build. DuckDB needs the Python package duckdb.
+// With -old, cpu and producers also measure another build. DuckDB needs the Python package duckdb.
 package main
 
 import (
@@ -23,7 +24,9 @@ import (
 	"ayder/test/testkit/proc"
 )
 
-var parts = map[string]func(*config) error{"cpu": (*config).cpu, "producers": (*config).producers}
+var parts = map[string]func(*config) error{
+	"cpu": (*config).cpu, "cores": (*config).cores, "producers": (*config).producers,
+}
 
 type config struct {
 	ayder, old, python, dir string
@@ -70,11 +73,11 @@ func run(args []string, out io.Writer) (err error) {
 	}
 	chosen := f.Args()
 	if len(chosen) == 0 {
-		chosen = []string{"cpu", "producers"}
+		chosen = []string{"cpu", "cores", "producers"}
 	}
 	for _, name := range chosen {
 		if parts[name] == nil {
-			return fmt.Errorf("%q is neither cpu nor producers", name)
+			return fmt.Errorf("%q is none of cpu, cores and producers", name)
 		}
 	}
 	if c.shrink < 1 || c.shrink > 1000 || c.rounds < 1 {

@@ -49,7 +49,7 @@ func (c *config) withBuilds(builds []build, measure func([]*server) error) (err 
 	var servers []*server
 	for _, b := range builds {
 		s := &server{variant: b.variant}
-		o := proc.Options{Bin: b.bin, Args: c.flags}
+		o := proc.Options{Bin: b.bin, Args: c.flags, Env: b.env}
 		if b.flags != nil {
 			o.Args = slices.Concat(c.flags, b.flags(c.dir))
 		}

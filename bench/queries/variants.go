@@ -25,6 +25,7 @@ type variant struct {
 	name     string
 	encoding *encoding
 	flags    func(dir string) []string // may be nil
+	env      []string                  // further variables of the server
 	settle   func(*server) error       // returns when the messages are where they belong; may be nil
 }
 
@@ -33,8 +34,8 @@ var variants = []variant{
 	{name: "JSON", encoding: inJSON},
 	{name: "Avro", encoding: inAvro},
 	{name: "Protobuf", encoding: inProtobuf},
-	{"compressed", inJSON, compressAtOnce, (*server).awaitCompression},
-	{"evicted", inJSON, tierToDirectory, (*server).evict},
+	{name: "compressed", encoding: inJSON, flags: compressAtOnce, settle: (*server).awaitCompression},
+	{name: "evicted", encoding: inJSON, flags: tierToDirectory, settle: (*server).evict},
 }
 
 // compressAtOnce makes segments small, because the last one stays as it is.
