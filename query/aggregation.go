@@ -37,6 +37,7 @@ type aggregation struct {
 	groups  keyTable[group]
 	plain   paged[arenaSpan] // instead, if there is no window (batch_groups.go)
 	index   groupIndex       // of plain
+	pending *pendingRows     // may be nil
 	recent  *recentGroups    // may be nil
 	keys    arena
 	cells   cellStore

@@ -11,13 +11,14 @@ import (
 // besides the key and the measures, where a window takes 80.
 
 // plainGroup returns the index of a group without a window, which it makes if need be.
-func (a *aggregation) plainGroup(key []byte) int32 {
-	id := a.index.findOrAdd(a.groups.hash(key), a.plain.len, func(id int32) bool {
-		return bytes.Equal(a.keys.get(*a.plain.at(id)), key)
-	})
-	if id < a.plain.len {
+func (a *aggregation) plainGroup(key []byte) int32 { return a.hashedGroup(a.groups.hash(key), key) }
+
+func (a *aggregation) hashedGroup(hash uint32, key []byte) int32 {
+	id, free := a.index.find(hash, func(id int32) bool { return bytes.Equal(a.keys.get(*a.plain.at(id)), key) })
+	if id != none {
 		return id
 	}
+	a.index.add(free, hash, a.plain.len)
 	a.cells.growColumns()
 	a.cells.count++
 	a.shown += a.cellShown + int(a.groupShown(key))
@@ -58,6 +59,7 @@ func (a *aggregation) plainRows(sort func([]sortEntry)) iter.Seq2[*group, []int3
 		if len(a.q.groups) == 0 { // the one global group is there without messages, too
 			a.plainGroup(nil)
 		}
+		a.addPending()
 		a.index = groupIndex{bytes: a.index.bytes} // the smaller list takes its memory
 		groups := make([]sortEntry, a.plain.len)
 		for i := range groups {
@@ -113,7 +115,8 @@ func (a *aggregation) warmMeasures(groups []sortEntry) {
 
 // batchBytes is the memory of a batch run's groups, with the index of each that putting them in order takes.
 func (a *aggregation) batchBytes() int {
-	return a.footprint().held + a.plain.footprint(0).held + a.index.bytes + 4*int(a.groups.count-a.closing.len)
+	return a.footprint().held + a.plain.footprint(0).held + a.index.bytes + a.pending.memoryBytes() +
+		4*int(a.groups.count-a.closing.len)
 }
 
 // pacedItems is how many comparisons, or the like, a long loop makes between two pauses.

@@ -88,3 +88,37 @@ func TestManyGroupsAreFoundAgainAndSortedWithPauses(t *testing.T) {
 		t.Errorf("%d pauses", pauses)
 	}
 }
+
+func TestPendingRowsAreAddedInTheirOrder(t *testing.T) {
+	call := func(name string, slots ...int) measure { return newCallMeasure(&AggregateCall{Name: name}, slots) }
+	q := &Query{groups: []named{{place: 0}}, measures: []measure{
+		call("count"), call("sum", 1), call("max", 2), call("arg_max", 2, 3),
+	}}
+	atOnce, pending := newAggregation(q), newAggregation(q)
+	r, text := rand.New(rand.NewPCG(1, 2)), make([]byte, 2*pendingRowBytes)
+	for i := range pendingGroupsMin + 5000 {
+		group, size := i, 8
+		if i > pendingGroupsMin {
+			group, size = pendingGroupsMin-50+r.IntN(100), 8+r.IntN(40)/39*pendingRowBytes
+		}
+		copy(text, fmt.Sprintf("%08d", r.IntN(1e8))) // as a decoder reuses its buffer
+		row := []Value{
+			IntValue(int64(group)), FloatValue(math.Ldexp(r.NormFloat64(), r.IntN(200))), StringValue(text[:size]),
+			IntValue(int64(r.IntN(2))),
+		}
+		atOnce.add(row, 0)
+		pending.addPlain(row, [][]int{nil, {1}, {2}, {2, 3}})
+	}
+	results := func(a *aggregation) (b []byte) {
+		for _, cells := range a.batchRows(func() {}) {
+			for i := range q.measures {
+				v, _ := a.result(cells, i)
+				b = append(v.AppendJSON(b), ' ')
+			}
+		}
+		return b
+	}
+	if pending.pending == nil || string(results(pending)) != string(results(atOnce)) {
+		t.Error("the results differ")
+	}
+}

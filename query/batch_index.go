@@ -31,25 +31,38 @@ const (
 	indexSlots      = 4096
 )
 
-// findOrAdd returns the group of that hash which hasKey accepts. If there is none, it adds next.
-func (x *groupIndex) findOrAdd(hash uint32, next int32, hasKey func(id int32) bool) int32 {
+func (x *groupIndex) page(hash uint32) *indexPage { return x.pages[uint64(hash)<<x.bits>>32] }
+
+// home is the slot where the search for a hash begins. The index must not be empty.
+func (x *groupIndex) home(hash uint32) *indexSlot {
+	slots := x.page(hash).slots
+	return &slots[hash&uint32(len(slots)-1)]
+}
+
+// find returns the group of that hash which hasKey accepts, or none and the slot for it.
+func (x *groupIndex) find(hash uint32, hasKey func(id int32) bool) (id int32, free *indexSlot) {
 	if x.pages == nil {
 		x.pages = []*indexPage{x.newPage(indexSlotsFirst, 0)}
 	}
-	p := x.pages[uint64(hash)<<x.bits>>32]
-	mask := uint32(len(p.slots) - 1)
-	i := hash & mask
-	for ; p.slots[i].id != 0; i = (i + 1) & mask {
-		if s := p.slots[i]; s.hash == hash && hasKey(s.id-1) {
-			return s.id - 1
+	slots := x.page(hash).slots
+	for i := hash; ; i++ {
+		switch s := &slots[i&uint32(len(slots)-1)]; {
+		case s.id == 0:
+			return none, s
+		case s.hash == hash && hasKey(s.id-1):
+			return s.id - 1, nil
 		}
 	}
-	p.slots[i] = indexSlot{hash, next + 1}
+}
+
+// add takes the slot that find has just returned.
+func (x *groupIndex) add(free *indexSlot, hash uint32, id int32) {
+	*free = indexSlot{hash, id + 1}
+	p := x.page(hash)
 	p.used++
 	if p.used > len(p.slots)/4*3 {
 		x.grow(p, hash)
 	}
-	return next
 }
 
 func (x *groupIndex) newPage(slots int, bits uint8) *indexPage {
@@ -69,7 +82,7 @@ func (x *groupIndex) grow(p *indexPage, hash uint32) {
 	}
 	for _, s := range old {
 		if s.id != 0 {
-			x.pages[uint64(s.hash)<<x.bits>>32].put(s)
+			x.page(s.hash).put(s)
 		}
 	}
 }

@@ -110,7 +110,11 @@ func (r *selectRun) endScan(err error) error {
 
 // groupRow is the last stage of a statement with groups.
 func (r *selectRun) groupRow() error {
-	r.groups.add(r.values, r.time.ms)
+	if r.sql.Window == nil {
+		r.groups.addPlain(r.values, r.sql.arguments)
+	} else {
+		r.groups.add(r.values, r.time.ms)
+	}
 	r.work += r.sql.inputs.copiedBytes
 	return nil
 }
