@@ -58,8 +58,7 @@ type Pool struct {
 	idle []*Worker // one for each goroutine that has no job
 
 	standIns atomic.Int64
-	lent     atomic.Int64  // workers
-	helped   atomic.Uint64 // pages that they have decoded
+	lent     atomic.Int64 // workers
 	running  atomic.Int64
 	ended    atomic.Uint64
 	refused  atomic.Uint64 // the queue was full, or the turn did not come in time

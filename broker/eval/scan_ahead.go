@@ -276,7 +276,6 @@ func (a *readAhead) decode(d *helperDecoder, p *aheadPage) {
 		return p.bytes[m.value:m.headers:m.headers]
 	})
 	d.bytes = d.MemoryBytes()
-	a.task.worker.pool.helped.Add(1)
 }
 
 type helperDecoder struct {
