@@ -38,9 +38,22 @@ type place struct{ country, city string }
 
 var (
 	places = []place{
-		{"US", "New York"}, {"US", "San José"}, {"US", "Chicago"}, {"US", "Austin"}, {"DE", "München"}, {"DE", "Köln"},
-		{"DE", "Berlin"}, {"FR", "Orléans"}, {"FR", "Paris"}, {"GB", "London"}, {"IN", "Pune"}, {"BR", "São Paulo"},
-		{"JP", "東京"}, {"PL", "Łódź"}, {"ES", "Málaga"}, {"SE", "Malmö"},
+		{"US", "New York"},
+		{"US", "San José"},
+		{"US", "Chicago"},
+		{"US", "Austin"},
+		{"DE", "München"},
+		{"DE", "Köln"},
+		{"DE", "Berlin"},
+		{"FR", "Orléans"},
+		{"FR", "Paris"},
+		{"GB", "London"},
+		{"IN", "Pune"},
+		{"BR", "São Paulo"},
+		{"JP", "東京"},
+		{"PL", "Łódź"},
+		{"ES", "Málaga"},
+		{"SE", "Malmö"},
 	}
 	categories = strings.Fields("shoes books garden toys kitchen audio sports beauty office pets")
 	adjectives = strings.Fields("Red Light Große Classic Café Wireless Organic Small Crème Vintage Smart")

@@ -30,11 +30,11 @@ func (l load) label() string { return l.server.name + ", " + l.name }
 
 func (c *config) producers() error {
 	return c.withServers(func(servers []*server) error {
-		sh := shapes[1]
+		sh := orders
 		if _, err := c.fill(servers, sh); err != nil {
 			return err
 		}
-		grouping := sh.questions[1]
+		grouping := ordersByCountry
 		loads := []load{{servers[0], "beside SQL", new(grouping.asSQL(sh.name))}}
 		for _, s := range servers {
 			if err := s.client.CreateTopic(producedTopic, 1); err != nil {

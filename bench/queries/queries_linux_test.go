@@ -42,7 +42,9 @@ func TestOtherRowsAreNoticed(t *testing.T) {
 	testkit.Must(t, checkSame(with("total", 0.30000000000000004), want, 1e-10))
 	testkit.Must(t, checkSame(with("at", "2026-05-28T21:42:30.000Z"), want, 1e-10))
 	for _, got := range [][]row{
-		want[:1], {want[0], want[0]}, with("total", 0.3001), with("total", "0.3"), with("tags", []any{"b"}),
+		want[:1],
+		{want[0], want[0]},
+		with("total", 0.3001), with("total", "0.3"), with("tags", []any{"b"}),
 		with("at", "2026-05-28T21:42:30.001Z"),
 	} {
 		if checkSame(got, want, 1e-10) == nil {

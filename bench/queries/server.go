@@ -51,7 +51,11 @@ func (c *config) withBuilds(builds []build, measure func([]*server) error) (err 
 		s := &server{variant: b.variant}
 		o := proc.Options{Bin: b.bin, Args: c.flags, Env: b.env}
 		if b.flags != nil {
-			o.Args = slices.Concat(c.flags, b.flags(c.dir))
+			var dir string
+			if dir, err = os.MkdirTemp(c.dir, "store"); err != nil {
+				return err
+			}
+			o.Args = slices.Concat(c.flags, b.flags(dir))
 		}
 		if o.Dir, err = os.MkdirTemp(c.dir, "data"); err != nil {
 			return err

@@ -45,7 +45,8 @@ FROM quarters, range(4) AS r(i) GROUP BY 1;
 
 -- union: `UNION ALL` of two topics
 SELECT source, count(*) AS n, sum(worth) AS total
-FROM (SELECT kind AS source, price AS worth FROM clicks WHERE visitor.premium UNION ALL SELECT method, amount FROM payments)
+FROM (SELECT kind AS source, price AS worth FROM clicks WHERE visitor.premium
+  UNION ALL SELECT method, amount FROM payments)
 GROUP BY source;
 
 -- first: the first click of each user, by `row_number()`

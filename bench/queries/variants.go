@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -24,7 +23,7 @@ const (
 type variant struct {
 	name     string
 	encoding *encoding
-	flags    func(dir string) []string // may be nil
+	flags    func(dir string) []string // dir is empty, and not the data directory; may be nil
 	env      []string                  // further variables of the server
 	settle   func(*server) error       // returns when the messages are where they belong; may be nil
 }
@@ -43,7 +42,7 @@ func compressAtOnce(string) []string {
 	return []string{"--compress-after=1", "--segment-bytes=4MiB", "--body-bytes=1MiB", "--tail-bytes=1MiB"}
 }
 
-func tierToDirectory(dir string) []string { return []string{"--tier-to", filepath.Join(dir, "store")} }
+func tierToDirectory(dir string) []string { return []string{"--tier-to", dir} }
 
 func (s *server) registerSchema() error {
 	if s.encoding.schema == "" {

@@ -26,7 +26,7 @@ const depthMax = 10_000
 // kept as they are.
 type Scanner struct {
 	depth int
-	kinds uint64                   // bit n: level n+1 is an object
+	kinds uint64                 // bit n: level n+1 is an object
 	deep  *[depthMax / 64]uint64 // the same beyond 64 levels. It is made when needed, so that a new Scanner is cheap
 }
 
