@@ -150,12 +150,14 @@ func readDigits(buf, number []byte) digits {
 		point += readExponent(rest[1:])
 	}
 	significant := bytes.TrimLeft(whole, "0")
-	if point -= len(whole) - len(significant); len(significant) == 0 {
+	point -= len(whole) - len(significant)
+	if len(significant) == 0 {
 		all := len(fraction)
 		fraction = bytes.TrimLeft(fraction, "0")
 		point -= all - len(fraction)
 	}
-	if buf = append(append(buf, significant...), fraction...); len(buf) == 0 {
+	buf = append(append(buf, significant...), fraction...)
+	if len(buf) == 0 {
 		return digits{}
 	}
 	return digits{sign, bytes.TrimRight(buf, "0"), point}
@@ -269,7 +271,8 @@ func (d digits) appendTo(b []byte, plainMax int) []byte {
 		exponent, d.point = d.point-1, 1
 	}
 	whole := min(max(d.point, 0), len(d.text))
-	if b = appendZeros(append(b, d.text[:whole]...), d.point-whole); d.point <= 0 {
+	b = appendZeros(append(b, d.text[:whole]...), d.point-whole)
+	if d.point <= 0 {
 		b = append(b, '0')
 	}
 	if whole < len(d.text) {

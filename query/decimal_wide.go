@@ -18,7 +18,7 @@ type wideDecimal struct {
 	negative  bool
 }
 
-// readWide takes a well-formed number, unless it has an exponent or is too long. It converts up to eight digits at once.
+// readWide takes a well-formed number, unless it has an exponent or is too long. It converts eight digits at once.
 func readWide(text []byte) (d wideDecimal, ok bool) {
 	const everyByte = 0x0101010101010101
 	i := 0
@@ -32,7 +32,8 @@ func readWide(text []byte) (d wideDecimal, ok bool) {
 		w := wordAt(text, i) ^ '0'*everyByte
 		n := bits.TrailingZeros64(w&(0xf0*everyByte)) / 8
 		d = d.times(uint64(powersOfTen[n]), uint64(eightDigits(w<<(64-8*n))))
-		if i += n; n < 8 && i < len(text) {
+		i += n
+		if n < 8 && i < len(text) {
 			if text[i] != '.' {
 				return d, false
 			}

@@ -26,9 +26,9 @@ func TestLongNumbersHaveTheNearestFloat(t *testing.T) {
 	for range 20_000 {
 		text := randomWideText(random)
 		want, _ := strconv.ParseFloat(text, 64)
-		if stored := decimalValue([]byte(text)); NumberValue([]byte(text)).Float() != want ||
-			stored.bits != math.Float64bits(want) {
-			t.Fatalf("%s is %v, and when stored %v; want %v", text, NumberValue([]byte(text)).Float(), stored.Float(), want)
+		v, stored := NumberValue([]byte(text)), decimalValue([]byte(text))
+		if v.Float() != want || stored.bits != math.Float64bits(want) {
+			t.Fatalf("%s is %v, and when stored %v; want %v", text, v.Float(), stored.Float(), want)
 		}
 	}
 }
@@ -62,7 +62,8 @@ func TestSumsTakeDecimalsAsTheirDigits(t *testing.T) {
 				v = decimalValue(v.AppendJSON(nil))
 			}
 			got.addDecimal(&v)
-			if want.addDigits(&v); got != want {
+			want.addDigits(&v)
+			if got != want {
 				t.Fatalf("after %s: %+v, want %+v", v.text, got, want)
 			}
 		}

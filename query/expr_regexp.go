@@ -19,7 +19,7 @@ const (
 	// regexpWideRangesMax bounds the time to compile: where case is ignored, each character of a range is looked at.
 	regexpWideRangesMax = 4
 
-	// quickReplaceBytesMax bounds the steps of quick searches that give up, of which a text may have one for each match.
+	// quickReplaceBytesMax bounds the steps of quick searches that give up: there may be one for each match.
 	quickReplaceBytesMax = 1 << 10
 )
 

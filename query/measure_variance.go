@@ -46,7 +46,8 @@ func (m *moments) set(v *Value) {
 		m.sum.SetInt64(small.n)
 		m.places = small.places
 	} else if d, ok := v.wide(); ok && d.high == 0 && d.low%10 != 0 {
-		if m.sum.SetUint64(d.low); d.negative {
+		m.sum.SetUint64(d.low)
+		if d.negative {
 			m.sum.Neg(&m.sum)
 		}
 		m.places = d.places

@@ -17,8 +17,8 @@ func TestSortWordsAgreeWithComparisons(t *testing.T) {
 	kinds := [][]Value{
 		append(numbersOf("0 -0.0 -1 1 1.5 -1e-400 1e400 9007199254740993 9007199254740992.5 18446744073709551615"),
 			FloatValue(math.Copysign(0, -1)), FloatValue(1.5)),
-		append(texts("2024-03-10|2024-03-10T08:00:00Z|2024-03-10T09:00:00+02:00|2024-03-10 07:00|1969-12-31T23:59:59.5Z"),
-			TimeAt(1710057600, 1), TimeAt(-1, 0)),
+		append(texts("2024-03-10|2024-03-10T08:00:00Z|2024-03-10T09:00:00+02:00|1969-12-31T23:59:59.5Z"),
+			StringValue([]byte("2024-03-10 07:00")), TimeAt(1710057600, 1), TimeAt(-1, 0)),
 		texts("|a|ab|abcdefgh|abcdefghi|b|\xff|a\x00|2024-13-10|10:00"),
 		append(texts("8:00|10:00|08:00"), BoolValue(true), BytesValue([]byte("a")), DurationValue(1, 0)),
 	}
@@ -39,7 +39,8 @@ func TestSortWordsAgreeWithComparisons(t *testing.T) {
 				if words[i] >= words[j] {
 					continue
 				}
-				if decided++; k.compareAny(&rows[i].keys[0], &rows[j].keys[0]) >= 0 {
+				decided++
+				if k.compareAny(&rows[i].keys[0], &rows[j].keys[0]) >= 0 {
 					t.Fatalf("%+v puts %+v before %+v", k, rows[i].keys, rows[j].keys)
 				}
 			}

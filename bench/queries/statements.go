@@ -46,7 +46,8 @@ func chooseStatements(names []string) (chosen []statement, _ error) {
 		return all, nil
 	}
 	for _, name := range names {
-		found := slices.DeleteFunc(slices.Clone(all), func(s statement) bool { return s.name != name && s.set() != name })
+		isOther := func(s statement) bool { return s.name != name && s.set() != name }
+		found := slices.DeleteFunc(slices.Clone(all), isOther)
 		if len(found) == 0 {
 			return nil, fmt.Errorf("there is no statement %q", name)
 		}

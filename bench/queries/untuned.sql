@@ -7,7 +7,7 @@ FROM clicks GROUP BY 1;
 
 -- search: rows by `contains`, `starts_with` and `BETWEEN`
 SELECT id, session, trim(replace(page.title, 'Lamp', '')) AS rest FROM clicks
-WHERE contains(page.url, '/garden/') AND starts_with(page.title, 'Große') AND ms BETWEEN 100 AND 200;
+WHERE contains(page.url, 'example/garden') AND starts_with(page.title, 'Große') AND ms BETWEEN 100 AND 200;
 
 -- pairs: `SELECT DISTINCT`
 SELECT DISTINCT visitor.city, agent FROM clicks;

@@ -33,7 +33,8 @@ func checkSame(t *testing.T, s *Searcher, re *regexp.Regexp, text string) bool {
 
 func randomPattern(r *rand.Rand, depth int) string {
 	oneOf := func(words string) string { return strings.Split(words, " ")[r.IntN(1+strings.Count(words, " "))] }
-	switch inner := func() string { return randomPattern(r, depth-1) }; {
+	inner := func() string { return randomPattern(r, depth-1) }
+	switch {
 	case depth == 0:
 		return oneOf(`a b k é . \d \w \s [^a] [a-é] \x{FFFD} ^ $ \b \B (?m:^) (?m:$) (?s:.) (?i:K) (?i:É) `)
 	case r.IntN(2) == 0:
