@@ -38,7 +38,7 @@ func newJoinOperator(j *Join) *joinOperator {
 
 // MemoryBytes implements Operator.
 func (o *joinOperator) MemoryBytes() int {
-	n := operatorBaseBytes + o.buf.occupied() + cap(o.row) + cap(o.key) + cap(o.render.text)
+	n := joinBaseBytes + o.buf.occupied() + cap(o.row) + cap(o.key) + cap(o.render.text)
 	for _, r := range o.readers {
 		n += len(r.values)*operatorPathBytes + cap(r.row) + cap(r.key)
 	}

@@ -49,7 +49,8 @@ type drop struct {
 
 // What an operator holds besides its state, about.
 const (
-	operatorBaseBytes = 5 << 10
+	operatorBaseBytes = 1280
+	joinBaseBytes     = 4 << 10
 	operatorPathBytes = 512 // for each path that it decodes
 )
 
