@@ -35,6 +35,7 @@ type Broker struct {
 	buffers        *budget.Buffers
 	cache          recordcache.Cache
 	waitMemory     *budget.Semaphore // for calls that wait
+	keyQueries     *budget.Semaphore // turns of the queries that read rows by key
 	uploads        Uploads
 
 	coordinator Coordinator // may be nil
@@ -131,7 +132,9 @@ func New(o Options) *Broker {
 		Parallel: n, Started: queries, Queued: 2*queriesQueuedMax + queries - 1, // one token gets half
 		StandIns: queries, // a query that waits still holds its state
 		Prepare:  o.Background, NewReader: b.newReader,
+		Cores: func() int { return o.Cores - b.pipelineWorkers.Working() },
 	})
+	b.keyQueries = budget.NewSemaphore((2*keyQueriesMax - 1) * turnBytes)
 	b.pipelineWorkers = eval.NewPool(eval.PoolOptions{
 		Parallel: n, Started: n, Queued: pipelinesQueuedMax, StandIns: standInsMax,
 		Prepare: o.Background, NewReader: b.newReader,

@@ -118,12 +118,19 @@ func (c *calculator) setSmall(v *Value, d smallDecimal) {
 		return
 	}
 	text := c.smallText(d)
-	if len(text) > floatDigits+1 {
+	switch {
+	case len(text) > len("-.")+floatDigits && d.n%10 != 0:
+		*v = d.wide().value(text)
+	case len(text) > floatDigits+1:
 		*v = NumberValue(text)
-		return
+	default:
+		v.kind, v.places = Decimal, uint8(d.places)
+		v.bits, v.text = math.Float64bits(float64(d.n)/float64(powersOfTen[d.places])), text // as NumberValue would
 	}
-	v.kind, v.places = Decimal, uint8(d.places)
-	v.bits, v.text = math.Float64bits(float64(d.n)/float64(powersOfTen[d.places])), text // as NumberValue would
+}
+
+func (d smallDecimal) wide() wideDecimal {
+	return wideDecimal{low: uint64(max(d.n, -d.n)), places: d.places, negative: d.n < 0}
 }
 
 // smallText writes a number that has a fraction, from its last digit to its first.
@@ -174,6 +181,36 @@ func (d digits) scaled(n *big.Int, places int) *big.Int {
 // calculateWide is for exact numbers that are not small. It fails if an operand has more than 38 digits.
 func (c *calculator) calculateWide(op byte, v, w *Value) (Value, bool) {
 	c.looked += wideWork
+	if op == '%' || op == integerDivision {
+		return c.divideWide(op, v, w)
+	}
+	x, xFits := v.wide()
+	y, yFits := w.wide()
+	if !xFits || !yFits {
+		return unfit, false
+	}
+	var z longDecimal
+	if op == '*' {
+		z.setProduct(x, y)
+	} else {
+		y.negative = y.negative != (op == '-')
+		z.setSum(x, y)
+	}
+	z.dropZeros()
+	d, isExact := z.wide()
+	if !isExact {
+		return finite(z.float()), true
+	}
+	var buf digitBuffer
+	text := c.keep(d.digits(buf[:0]).appendTo(c.texts, exactDigitsMax))
+	if d.places > 0 && len(text) > len("-.")+floatDigits {
+		return d.value(text), true
+	}
+	return NumberValue(text), true
+}
+
+// divideWide is calculateWide for % and //.
+func (c *calculator) divideWide(op byte, v, w *Value) (Value, bool) {
 	var buf [2]digitBuffer
 	a, b := v.digits(buf[0][:0]), w.digits(buf[1][:0])
 	if !a.exact() || !b.exact() {
@@ -181,17 +218,9 @@ func (c *calculator) calculateWide(op byte, v, w *Value) (Value, bool) {
 	}
 	places := max(a.fractionDigits(), b.fractionDigits())
 	x, y := a.scaled(&c.wide[0], places), b.scaled(&c.wide[1], places)
-	switch op {
-	case '+':
-		x.Add(x, y)
-	case '-':
-		x.Sub(x, y)
-	case '*':
-		x.Mul(x, y)
-		places *= 2
-	case '%':
+	if op == '%' {
 		x.Rem(x, y)
-	default:
+	} else {
 		x.Quo(x, y)
 		places = 0
 	}

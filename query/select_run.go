@@ -59,7 +59,11 @@ func (p *Program) run(
 // scanRecords is the hot loop. A statement is not continued from where it has stopped, so unlike execution.take, it
 // notes no offsets and looks at the limits only now and then.
 func (r *selectRun) scanRecords(messages iter.Seq[*Message]) error {
+	replays := false
 	for m := range messages {
+		if m.decoded != nil && !replays {
+			r.decoder, replays = &replayDecoder{Decoder: r.decoder, run: r.evaluator}, true
+		}
 		if r.work >= checkedWork {
 			if r.result.TruncatedBy = r.checkLimits(); r.result.TruncatedBy != "" {
 				break
@@ -106,7 +110,11 @@ func (r *selectRun) endScan(err error) error {
 
 // groupRow is the last stage of a statement with groups.
 func (r *selectRun) groupRow() error {
-	r.groups.add(r.values, r.time.ms)
+	if r.sql.Window == nil {
+		r.groups.addPlain(r.values, r.sql.arguments)
+	} else {
+		r.groups.add(r.values, r.time.ms)
+	}
 	r.work += r.sql.inputs.copiedBytes
 	return nil
 }
@@ -433,7 +441,7 @@ func (r *selectRun) showGroups() error {
 	r.limitRows(row.calc, row.projection)
 	groups := a.batchRows(r.limits.pause)
 	if a.q.window.none() && p.Order != nil && !p.Distinct { // a top ten need not sort all groups first
-		groups, r.ranked.ties = a.plainRows(func([]int32) {}), a.comparePlain
+		groups, r.ranked.ties = a.plainRows(func([]sortEntry) {}), a.comparePlain
 	}
 	var start int64
 	stoppedBy := ""

@@ -51,8 +51,27 @@ func (t *total) addValue(v *Value) {
 		t.addInt(whole)
 		t.addFraction((int64(math.RoundToEven(f*float64(scale))) - whole*scale) * powersOfTen[sumPlaces-v.places])
 	default:
-		t.addDigits(v)
+		t.addDecimal(v)
 	}
+}
+
+// addDecimal takes a shorter way than addDigits for the usual numbers, and for those with too many places.
+func (t *total) addDecimal(v *Value) {
+	if v.hintedPlaces() > sumPlaces {
+		t.addRounded(v.nearestFloat())
+		return
+	}
+	d, ok := v.wide()
+	if !ok || d.places > sumPlaces || d.high >= uint64(powersOfTen[d.places]) {
+		t.addDigits(v)
+		return
+	}
+	whole, fraction := bits.Div64(d.high, d.low, uint64(powersOfTen[d.places]))
+	u := total{low: whole, fraction: int64(fraction) * powersOfTen[sumPlaces-d.places]}
+	if d.negative {
+		u.negate()
+	}
+	t.addTotal(&u)
 }
 
 func (t *total) addDigits(v *Value) {
