@@ -133,6 +133,7 @@ func (a *readAhead) read(s *scan, rest []extent) []extent {
 			break
 		}
 		p := a.readPage(s, at)
+		failed := p.err != nil // before a helper has the page
 		a.mu.Lock()
 		a.queue = append(a.queue, p)
 		if a.helpers < helpers && len(a.queue) > 1 && pool.lend(a.help) {
@@ -140,7 +141,7 @@ func (a *readAhead) read(s *scan, rest []extent) []extent {
 		}
 		bytes := a.held + a.decoderBytes
 		a.mu.Unlock()
-		a.off = p.err != nil || !a.hasMemory(bytes-a.claim.bytes) || !a.claim.resize(bytes)
+		a.off = failed || !a.hasMemory(bytes-a.claim.bytes) || !a.claim.resize(bytes)
 	}
 	return rest
 }
