@@ -35,12 +35,13 @@ func (c *config) producers() error {
 			return err
 		}
 		grouping := sh.questions[1]
-		loads := []load{{servers[0], "beside SQL", new(grouping.asSQL(sh.name))}}
+		var loads []load
 		for _, s := range servers {
 			if err := s.client.CreateTopic(producedTopic, 1); err != nil {
 				return err
 			}
-			loads = append(loads, load{s, "beside the JSON form", new(grouping.asJSON(sh.name))}, load{s, "alone", nil})
+			loads = append(loads, load{s, "beside SQL", new(grouping.asSQL(sh.name))},
+				load{s, "beside the JSON form", new(grouping.asJSON(sh.name))}, load{s, "alone", nil})
 		}
 		for range c.rounds {
 			for _, l := range loads {
