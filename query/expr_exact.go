@@ -118,12 +118,19 @@ func (c *calculator) setSmall(v *Value, d smallDecimal) {
 		return
 	}
 	text := c.smallText(d)
-	if len(text) > floatDigits+1 {
+	switch {
+	case len(text) > len("-.")+floatDigits && d.n%10 != 0:
+		*v = d.wide().value(text)
+	case len(text) > floatDigits+1:
 		*v = NumberValue(text)
-		return
+	default:
+		v.kind, v.places = Decimal, uint8(d.places)
+		v.bits, v.text = math.Float64bits(float64(d.n)/float64(powersOfTen[d.places])), text // as NumberValue would
 	}
-	v.kind, v.places = Decimal, uint8(d.places)
-	v.bits, v.text = math.Float64bits(float64(d.n)/float64(powersOfTen[d.places])), text // as NumberValue would
+}
+
+func (d smallDecimal) wide() wideDecimal {
+	return wideDecimal{low: uint64(max(d.n, -d.n)), places: d.places, negative: d.n < 0}
 }
 
 // smallText writes a number that has a fraction, from its last digit to its first.
@@ -189,11 +196,17 @@ func (c *calculator) calculateWide(op byte, v, w *Value) (Value, bool) {
 		y.negative = y.negative != (op == '-')
 		z.setSum(x, y)
 	}
-	if d, ok := z.wide(); ok {
-		var buf digitBuffer
-		return c.digitsValue(d.digits(buf[:0])), true
+	z.dropZeros()
+	d, isExact := z.wide()
+	if !isExact {
+		return finite(z.float()), true
 	}
-	return finite(z.float()), true
+	var buf digitBuffer
+	text := c.keep(d.digits(buf[:0]).appendTo(c.texts, exactDigitsMax))
+	if d.places > 0 && len(text) > len("-.")+floatDigits {
+		return d.value(text), true
+	}
+	return NumberValue(text), true
 }
 
 // divideWide is calculateWide for % and //.
