@@ -43,7 +43,8 @@ func TestGroupsComeOnceAndInTheOrderOfTheirValues(t *testing.T) {
 			q.groups = append(q.groups, named{place: place})
 			columns = append(columns, [3]int{r.IntN(17), 1 + r.IntN(2)*r.IntN(17), 1 << r.IntN(14)})
 		}
-		a, row, want := newAggregation(q), make([]Value, len(columns)), map[string]uint64{}
+		a, row := newAggregation(q), make([]Value, len(columns))
+		want := map[string]uint64{}
 		for range 1000 {
 			for i, c := range columns {
 				row[i] = groupValue(r, c[0]+r.IntN(c[1]), c[2])

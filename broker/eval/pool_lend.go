@@ -13,8 +13,8 @@ func (p *Pool) idleCores() int {
 	return p.options.Cores() - p.Working() - int(p.lent.Load())
 }
 
-// lend has an idle worker help a running job, if there is a core for it. help takes no turn and no Worker. It must never
-// wait, and must return within about a millisecond once idleCores is negative.
+// lend has an idle worker help a running job, if there is a core for it. help takes no turn and no Worker. It must
+// never wait, and must return within about a millisecond once idleCores is negative.
 func (p *Pool) lend(help func()) bool {
 	p.lent.Add(1)
 	if p.idleCores() >= 0 {

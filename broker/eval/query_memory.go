@@ -111,7 +111,9 @@ func (t *Task) reserve(bytes int) bool {
 }
 
 func (t *Task) resize(bytes int) bool {
-	return t.env.Tables.makeRoom(func() bool { return t.memory.resize(bytes) || (t.ahead.shed() && t.memory.resize(bytes)) })
+	return t.env.Tables.makeRoom(func() bool {
+		return t.memory.resize(bytes) || (t.ahead.shed() && t.memory.resize(bytes))
+	})
 }
 
 // memoryRefusal is the error of a task that has run out of memory. tooLarge is that of one that was alone.

@@ -313,9 +313,9 @@ type guardedDecoder struct {
 
 // Decode implements query.Decoder.
 func (d guardedDecoder) Decode(b []byte, dst []query.Value) error {
-	d.guard.missed = false
-	if err := d.Decoder.Decode(b, dst); err != nil || !d.guard.missed {
+	if err := d.Decoder.Decode(b, dst); !d.guard.missed {
 		return err
 	}
+	d.guard.missed = false
 	return query.ErrUndecodable
 }

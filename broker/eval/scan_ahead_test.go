@@ -61,7 +61,8 @@ var dirtyLog = sync.OnceValue(func() (sections []record.Section) {
 			})
 		}
 		c, _ := recordbatch.Compress(recordbatch.Snappy, dirtyEach, func(i int) *record.Record { return messages[i] })
-		sec.Flags, sec.Body, sec.FrameMs = record.FlagSectionCompressed, c.AppendTo(nil), messages[dirtyEach-1].TimeMs
+		sec.Flags, sec.Body = record.FlagSectionCompressed, c.AppendTo(nil)
+		sec.FrameMs = messages[dirtyEach-1].TimeMs
 		if n%7 == 3 {
 			sec, _ = recordbatch.Expand(sec, nil)
 		}
