@@ -12,7 +12,7 @@
 //	pages/         a message for one user, while ten thousand have an event stream open
 //	patterns/      a group and a stream that read ten thousand topics by a pattern
 //	pipelines/     recovery and saving of large states, quiet windows, idle pipelines, ten thousand topics
-//	nexmark/       ten queries of NEXMark as pipelines, beside Flink
+//	nexmark/       the queries of NEXMark as pipelines, beside Flink
 //	queries/       CPU time of a filter and a grouping beside DuckDB, and producers beside queries
 //	queues/        queue groups: rate beside NATS and Redis, and push beside a pulling worker
 //	keys/          puts, gets and increments of two million keys, beside Redis

@@ -16,14 +16,15 @@ import (
 
 // expected is the rows that a system must write, in any order. A million rows are kept as their hashes.
 type expected struct {
-	count  int
-	hashes map[uint64]int
+	count   int
+	hashes  map[uint64]int
+	isTable bool // only the last message of each key counts
 }
 
 // expect runs a model, and leaves out the windows that end after the watermark.
-func expect(m model, events []event, watermark moment) expected {
-	e := expected{hashes: map[uint64]int{}}
-	m(events, func(end moment, r row) {
+func expect(q query, events []event, watermark moment) expected {
+	e := expected{hashes: map[uint64]int{}, isTable: q.key != ""}
+	q.model(events, func(end moment, r row) {
 		if end <= watermark {
 			e.count++
 			e.hashes[r.hash()]++
@@ -83,20 +84,17 @@ func parseThousandths(number string) (_ thousandths, exact bool) {
 // check reads a topic, which must have each of the rows once, and no other.
 func (e expected) check(c *testkit.Client, topic string) error {
 	left, found := maps.Clone(e.hashes), 0
-	_, err := c.Each(topic, 0, 0, func(m *testkit.Message) error {
-		var r row
-		d := json.NewDecoder(bytes.NewReader(m.ValueB64))
-		d.UseNumber()
-		if err := d.Decode(&r); err != nil {
-			return fmt.Errorf("row %d: %w", m.Offset, err)
+	err := e.each(c, topic, func(value []byte) error {
+		rows, err := decodeRows(value)
+		for _, r := range rows {
+			h := r.hash()
+			if left[h] == 0 {
+				return fmt.Errorf("a row is wrong or repeated: %s", value)
+			}
+			left[h]--
+			found++
 		}
-		h := r.hash()
-		if left[h] == 0 {
-			return fmt.Errorf("row %d is wrong or repeated: %s", m.Offset, m.ValueB64)
-		}
-		left[h]--
-		found++
-		return nil
+		return err
 	})
 	if err == nil && found != e.count {
 		return fmt.Errorf("%d rows instead of %d", found, e.count)
@@ -104,7 +102,53 @@ func (e expected) check(c *testkit.Client, topic string) error {
 	return err
 }
 
+// each visits the values of the messages that count.
+func (e expected) each(c *testkit.Client, topic string, visit func(value []byte) error) error {
+	last := map[string][]byte{}
+	_, err := c.Each(topic, 0, 0, func(m *testkit.Message) error {
+		if !e.isTable {
+			return visit(m.ValueB64)
+		}
+		last[string(m.KeyB64)] = m.ValueB64
+		return nil
+	})
+	for _, value := range last {
+		if err == nil && len(value) > 0 {
+			err = visit(value)
+		}
+	}
+	return err
+}
+
+// decodeRows gives the row of a message. In the pipeline of q19, a message has an auction's rows in the array "top".
+func decodeRows(value []byte) ([]row, error) {
+	var r row
+	d := json.NewDecoder(bytes.NewReader(value))
+	d.UseNumber()
+	if err := d.Decode(&r); err != nil {
+		return nil, fmt.Errorf("%w: %s", err, value)
+	}
+	top, isNested := r["top"].([]any)
+	if !isNested {
+		return []row{r}, nil
+	}
+	delete(r, "top")
+	var rows []row
+	for i, element := range top {
+		own := maps.Clone(r)
+		members, _ := element.(map[string]any)
+		maps.Copy(own, members)
+		own["rank_number"] = int64(i + 1)
+		rows = append(rows, own)
+	}
+	return rows, nil
+}
+
+// checkCount is quicker than check, except for a table, whose messages say nothing by their number.
 func (e expected) checkCount(c *testkit.Client, topic string) error {
+	if e.isTable {
+		return e.check(c, topic)
+	}
 	end, err := c.Each(topic, 0, uint64(max(e.count-1, 0)), func(*testkit.Message) error { return nil })
 	if err == nil && end != uint64(e.count) {
 		return fmt.Errorf("%d rows instead of %d", end, e.count)

@@ -36,6 +36,11 @@ const arrivalDelayMs = 250
 // firstMs is shortly before q14's daytime begins.
 var firstMs = time.Date(2026, time.January, 5, 7, 59, 40, 0, time.UTC).UnixMilli()
 
+var (
+	states      = []string{"AZ", "CA", "ID", "OR", "WA", "WY"}
+	hotChannels = []string{"Apple", "Google", "Facebook", "Baidu"} // in the order of their ids in q21
+)
+
 // moment is Unix milliseconds, and is written as Flink's JSON has a timestamp.
 type moment int64
 
@@ -97,7 +102,7 @@ type generator struct {
 }
 
 // generate returns events in the order of their times, perSecond of them in each second. The last three are a person,
-// her auction and a bid, an hour later, so that every window of the others closes.
+// her auction and a bid for an old one, an hour later, so that every window of the others closes.
 func generate(seed uint64, count, perSecond int) []event {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
 	letters := make([]byte, 1<<20)
@@ -119,9 +124,9 @@ func generate(seed uint64, count, perSecond int) []event {
 		}
 	}
 	at += moment(time.Hour.Milliseconds())
-	p, a := g.person(at), g.auction(at)
-	a.Auction.Seller = p.Person.ID
-	return append(events, p, a, g.bid(at))
+	p, a, b := g.person(at), g.auction(at), g.bid(at)
+	a.Auction.Seller, b.Bid.Auction = p.Person.ID, firstID
+	return append(events, p, a, b)
 }
 
 func (g *generator) person(at moment) event {
@@ -131,7 +136,7 @@ func (g *generator) person(at moment) event {
 		Email:      g.text(3, 7) + "@" + g.text(3, 5) + ".example",
 		CreditCard: fmt.Sprintf("%04d %04d %04d %04d", g.IntN(1e4), g.IntN(1e4), g.IntN(1e4), g.IntN(1e4)),
 		City:       g.text(4, 12),
-		State:      g.text(2, 2),
+		State:      states[g.IntN(len(states))],
 		At:         at,
 	}
 	p.Extra = g.filler(personBytes - 8 - len(p.Name+p.Email+p.CreditCard+p.City+p.State))
@@ -161,14 +166,17 @@ func (g *generator) bid(at moment) event {
 		Auction: g.choose(g.auctions, openAuctions, 0.5, 0),
 		Bidder:  g.choose(g.people, activePeople, 0.75, 1),
 		Price:   g.price(),
-		Channel: "mobile",
-		URL:     "https://auction.example/" + g.text(5, 8) + "/" + g.text(5, 8) + "/item.htm?query=1",
+		Channel: hotChannels[g.IntN(len(hotChannels))],
+		URL:     "https://auction.example/" + g.folder() + g.folder() + g.folder() + "item.htm?query=1",
 		At:      at,
 		Extra:   g.filler(bidBytes - 4*8),
 	}
 	if g.IntN(2) == 0 {
-		id := strconv.Itoa(g.IntN(10_000))
-		b.Channel, b.URL = "channel-"+id, b.URL+"&channel_id="+id
+		id := g.IntN(10_000)
+		b.Channel = "channel-" + strconv.Itoa(id)
+		if id%10 != 0 {
+			b.URL += "&channel_id=" + strconv.Itoa(id)
+		}
 	}
 	return event{Type: bidEvent, Bid: b, at: at}
 }
@@ -189,5 +197,7 @@ func (g *generator) text(shortest, longest int) string {
 	from := g.IntN(len(g.letters) - longest)
 	return g.letters[from : from+shortest+g.IntN(longest-shortest+1)]
 }
+
+func (g *generator) folder() string { return g.text(3, 5) + "/" }
 
 func (g *generator) filler(average int) string { return g.text(average*4/5, average*6/5) }

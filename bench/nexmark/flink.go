@@ -92,7 +92,7 @@ func flinkVersion(dir string) string {
 func (f *flink) run(q query, topic string) (cost, error) {
 	hang := time.AfterFunc(jobLimit, func() { _ = f.cmd.Process.Kill() })
 	defer hang.Stop()
-	_, err := fmt.Fprintln(f.in, q.name, topic)
+	_, err := fmt.Fprintln(f.in, q.name, topic, q.key)
 	if err := errors.Join(err, f.await("running")); err != nil {
 		return cost{}, err
 	}

@@ -1,4 +1,4 @@
-// Command nexmark runs ten queries of the NEXMark benchmark as pipelines and as Flink jobs, on the same topic. It
+// Command nexmark runs the 23 queries of the NEXMark benchmark as pipelines and as Flink jobs, on the same topic. It
 // checks the rows of both, and writes a page with their events per CPU second and their memory.
 //
 //	go run ./bench/nexmark [flags] [QUERY...]
@@ -64,7 +64,7 @@ func parseFlags(args []string) (*config, error) {
 	for _, name := range f.Args() {
 		i := slices.IndexFunc(queries, func(q query) bool { return q.name == name })
 		if i < 0 {
-			return nil, fmt.Errorf("%q is none of q0, q1, q2, q5, q7, q8 and q11 to q14", name)
+			return nil, fmt.Errorf("%q is none of q0 to q22", name)
 		}
 		c.queries = append(c.queries, queries[i])
 	}

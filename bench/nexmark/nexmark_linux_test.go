@@ -27,7 +27,13 @@ func TestPipelinesWriteTheRowsOfTheModels(t *testing.T) {
 			if want.count == 0 {
 				t.Fatal("the model has no rows")
 			}
-			_, err := s.run(c, q, want.count)
+			testkit.Must(t, createTopic(c, q.name, want.isTable))
+			if want.isTable { // run goes by a pause in its steps, which a busy machine makes too
+				testkit.Must(t, c.Call("POST", "/broker/sql", q.statement(), nil))
+				testkit.Eventually(t, "the table has its last rows", func() bool { return want.check(c, q.name) == nil })
+				return
+			}
+			_, err := s.run(c, q, want)
 			testkit.Must(t, err)
 			testkit.Must(t, want.check(c, q.name))
 		})
@@ -35,10 +41,10 @@ func TestPipelinesWriteTheRowsOfTheModels(t *testing.T) {
 }
 
 func TestWrongRowsAreFound(t *testing.T) {
-	want := expect(func(_ []event, emit func(moment, row)) {
+	want := expect(query{model: func(_ []event, emit func(moment, row)) {
 		emit(0, row{"n": int64(1000), "at": moment(1500)})
 		emit(0, row{"n": thousandths(2500), "at": "x"})
-	}, nil, 0)
+	}}, nil, 0)
 	const first, second = `{"at":"1970-01-01 00:00:01.5","n":1E+3}`, `{"n":2.50,"at":"x"}`
 	c := proc.Run(t, proc.Options{}).Connect(t)
 	for topic, rows := range map[string][]string{

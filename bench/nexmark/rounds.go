@@ -54,10 +54,10 @@ func (b *bench) measure(q query) (*outcome, error) {
 	ours := b.server.expected(q)
 	o := &outcome{query: q, rows: ours.count}
 	all := []contestant{
-		{"Ayder", &o.ayder, &ours, func(c *testkit.Client) (cost, error) { return b.server.run(c, q, ours.count) }},
+		{"Ayder", &o.ayder, &ours, func(c *testkit.Client) (cost, error) { return b.server.run(c, q, ours) }},
 	}
 	if b.flink != nil {
-		theirs := expect(q.model, b.server.events, math.MaxInt64) // the end of the input closes its windows
+		theirs := expect(q, b.server.events, math.MaxInt64) // the end of the input closes its windows
 		all = append(all,
 			contestant{"Flink", &o.flink, &theirs, func(*testkit.Client) (cost, error) {
 				return b.flink.run(q, q.name)
@@ -71,7 +71,7 @@ func (b *bench) measure(q query) (*outcome, error) {
 			if round == 0 && c.rows == nil {
 				continue // the run with a sink has warmed up the same code
 			}
-			spent, err := b.turn(c, q.name, round == 0)
+			spent, err := b.turn(c, q, round == 0)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", c.name, err)
 			}
@@ -84,12 +84,12 @@ func (b *bench) measure(q query) (*outcome, error) {
 }
 
 // turn runs a query into a new topic, and checks all its rows or only their number.
-func (b *bench) turn(c contestant, topic string, everyRow bool) (spent cost, _ error) {
+func (b *bench) turn(c contestant, q query, everyRow bool) (spent cost, _ error) {
 	if c.rows == nil {
 		return c.run(nil)
 	}
 	err := b.server.with(func(conn *testkit.Client) (err error) {
-		if err := errors.Join(conn.CreateTopic(topic, 1), b.settle()); err != nil {
+		if err := errors.Join(createTopic(conn, q.name, q.key != ""), b.settle()); err != nil {
 			return err
 		}
 		spent, err = c.run(conn)
@@ -103,7 +103,7 @@ func (b *bench) turn(c contestant, topic string, everyRow bool) (spent cost, _ e
 		if everyRow {
 			check = c.rows.check
 		}
-		return errors.Join(check(conn, topic), conn.Call("DELETE", "/broker/topics/"+topic, nil, nil))
+		return errors.Join(check(conn, q.name), conn.Call("DELETE", "/broker/topics/"+q.name, nil, nil))
 	})
 }
 

@@ -53,10 +53,13 @@ func (s *server) load(c *testkit.Client) error {
 	}))
 }
 
+func createTopic(c *testkit.Client, name string, compact bool) error {
+	return c.Call("POST", "/broker/topics", fmt.Appendf(nil, `{"name":%q,"partitions":1,"compact":%t}`, name, compact), nil)
+}
+
 func fill(c *testkit.Client, topic string, compact bool, count int, message func(i int) envelope) error {
 	const batch = 500
-	settings := fmt.Appendf(nil, `{"name":%q,"partitions":1,"compact":%t}`, topic, compact)
-	err := c.Call("POST", "/broker/topics", settings, nil)
+	err := createTopic(c, topic, compact)
 	for from := 0; from < count && err == nil; from += batch {
 		var body bytes.Buffer
 		lines := json.NewEncoder(&body)
@@ -73,19 +76,23 @@ func fill(c *testkit.Client, topic string, compact bool, count int, message func
 
 // expected leaves out the windows of the last events, which nothing closes.
 func (s *server) expected(q query) expected {
-	return expect(q.model, s.events, s.events[len(s.events)-1].at-latenessMs)
+	return expect(q, s.events, s.events[len(s.events)-1].at-latenessMs)
 }
 
-// run creates a query's pipeline, and returns the cost until it has read every event and written so many rows. Those
-// are then in the topic of the query's name.
-func (s *server) run(c *testkit.Client, q query, rows int) (cost, error) {
+func (q query) statement() []byte {
 	all := strings.Split(statements, ";\n")
 	i := slices.IndexFunc(all, func(text string) bool { return strings.Contains(text, "PIPELINE "+q.name+" ") })
+	return []byte(all[i])
+}
+
+// run creates a query's pipeline, and returns the cost until it has read every event and written its rows. Those
+// are then in the topic of the query's name.
+func (s *server) run(c *testkit.Client, q query, want expected) (cost, error) {
 	m := startMeter(s.Pid(), procfs.RunTime)
-	if err := c.Call("POST", "/broker/sql", []byte(all[i]), nil); err != nil {
+	if err := c.Call("POST", "/broker/sql", q.statement(), nil); err != nil {
 		return cost{}, err
 	}
-	stateBytes, err := awaitRows(c, q.name, rows)
+	stateBytes, err := awaitRows(c, q.name, want)
 	if err != nil {
 		return cost{}, err
 	}
@@ -94,17 +101,29 @@ func (s *server) run(c *testkit.Client, q query, rows int) (cost, error) {
 	return spent, errors.Join(err, c.Call("DELETE", "/broker/pipelines/"+q.name, nil, nil))
 }
 
+// quietPolls is how often a pipeline that updates a table must show no new step to be done. It writes its changes every
+// 50 ms.
+const quietPolls = 10
+
 // awaitRows returns the most memory that the pipeline had meanwhile.
-func awaitRows(c *testkit.Client, pipeline string, rows int) (stateBytes int64, _ error) {
+func awaitRows(c *testkit.Client, pipeline string, want expected) (stateBytes int64, _ error) {
+	steps, quiet := 0, 0
 	for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
 		var d pipetest.Description
 		err := c.Call("GET", "/broker/pipelines/"+pipeline, nil, &d)
 		stateBytes = max(stateBytes, int64(d.MemoryBytes))
+		if quiet++; d.Steps != steps {
+			steps, quiet = d.Steps, 0
+		}
+		done := d.Rows >= want.count
+		if want.isTable {
+			done = quiet >= quietPolls
+		}
 		switch {
-		case err != nil || (d.Lag == 0 && d.Rows >= rows):
+		case err != nil || (d.Lag == 0 && done):
 			return stateBytes, err
 		case d.State == "failed" || d.Late+d.Lost > 0 || time.Since(began) > testkit.HangGuard:
-			return 0, fmt.Errorf("instead of %d rows: %+v", rows, d)
+			return 0, fmt.Errorf("instead of %d rows: %+v", want.count, d)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import org.apache.flink.runtime.minicluster.MiniCluster;
 import org.apache.flink.runtime.minicluster.MiniClusterConfiguration;
 import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 import org.apache.flink.table.annotation.DataTypeHint;
+import org.apache.flink.table.api.Schema;
 import org.apache.flink.table.api.TableDescriptor;
 import org.apache.flink.table.api.bridge.java.StreamTableEnvironment;
 import org.apache.flink.table.data.StringData;
@@ -20,8 +21,9 @@ import org.apache.flink.table.functions.ScalarFunction;
 /**
  * Runs views of queries.sql on an embedded Flink: {@code Runner QUERIES KAFKA LABELS}.
  *
- * <p>Each line of input names a view, and a topic for its rows or "-" to discard them. The output is "running" once
- * the job is planned and its operators are open, and "finished" at its end.
+ * <p>Each line of input names a view, and a topic for its rows or "-" to discard them. If the rows are updated,
+ * the columns of their key follow, with commas. The output is "running" once the job is planned and its operators are
+ * open, and "finished" at its end.
  */
 public final class Runner {
   private static final Map<String, String> SETTINGS =
@@ -32,6 +34,7 @@ public final class Runner {
           Map.entry("table.exec.mini-batch.enabled", "true"),
           Map.entry("table.exec.mini-batch.allow-latency", "2s"),
           Map.entry("table.exec.mini-batch.size", "50000"),
+          Map.entry("table.exec.sink.upsert-materialize", "NONE"),
           Map.entry("table.local-time-zone", "UTC"),
           Map.entry("jobmanager.rpc.address", "127.0.0.1"),
           Map.entry("jobmanager.bind-host", "127.0.0.1"),
@@ -69,22 +72,31 @@ public final class Runner {
     BufferedReader input = new BufferedReader(new InputStreamReader(System.in));
     for (String line = input.readLine(); line != null; line = input.readLine()) {
       String[] words = line.split(" ");
-      run(cluster, plan(statements, words[0], sink(kafka, words[1])));
+      run(cluster, plan(statements, words[0], sink(kafka, words[1], words.length > 2 ? words[2] : null)));
     }
     cluster.close();
   }
 
-  private static TableDescriptor sink(String kafka, String topic) {
+  private static TableDescriptor sink(String kafka, String topic, String key) {
     if (topic.equals("-")) {
       return TableDescriptor.forConnector("blackhole").build();
     }
-    return TableDescriptor.forConnector("kafka")
-        .format("json")
+    return (key == null ? TableDescriptor.forConnector("kafka").format("json") : upsertSink(key))
         .option("topic", topic)
         .option("properties.bootstrap.servers", kafka)
         .option("properties.batch.size", "262144")
         .option("properties.linger.ms", "50")
         .build();
+  }
+
+  /** Writes only the last of a key's changes in each two seconds, which is as long as a mini-batch may take. */
+  private static TableDescriptor.Builder upsertSink(String key) {
+    return TableDescriptor.forConnector("upsert-kafka")
+        .schema(Schema.newBuilder().primaryKey(key.split(",")).build())
+        .option("key.format", "json")
+        .option("value.format", "json")
+        .option("sink.buffer-flush.interval", "2s")
+        .option("sink.buffer-flush.max-rows", "50000");
   }
 
   private static JobGraph plan(String statements, String view, TableDescriptor sink) {

@@ -7,7 +7,7 @@
   <packaging>pom</packaging>
   <properties>
     <!-- The newest for which there is a Kafka connector. -->
-    <flink.version>2.2.1</flink.version>
+    <flink.version>2.3.0</flink.version>
   </properties>
   <dependencies>
     <!-- Flink brings no logger, and would retry without a word. It is first, so that its slf4j-api wins. -->
@@ -49,7 +49,7 @@
     <dependency>
       <groupId>org.apache.flink</groupId>
       <artifactId>flink-connector-kafka</artifactId>
-      <version>5.0.0-2.2</version>
+      <version>5.1.0-2.3</version>
     </dependency>
   </dependencies>
 </project>
