@@ -147,7 +147,7 @@ func (b *Broker) checkReplacement(
 			"pipeline's pattern matches; no pattern matches a name that ends in .dead")
 	}
 	if plan.Discards(openWindows, old.Text) {
-		return true, plan.CheckDiscard()
+		return true, plan.CheckDiscard(&b.env, before)
 	}
 	keeps, err := plan.Keeps(&b.env, before)
 	return !keeps, err

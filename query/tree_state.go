@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 
 	"ayder/internal/codec"
 )
@@ -75,6 +76,16 @@ func MarkWritten(op Operator) {
 		}
 	}
 }
+
+// HoldsRows reports whether rows may wait for OVER in op that are not just on their way into a window.
+func HoldsRows(op Operator) bool {
+	tree, ok := op.(*treeOperator)
+	return ok && slices.ContainsFunc(tree.timed, func(b *block) bool {
+		return b.Over != nil && !tree.byArrival[b.Program] && !b.feedsWindow()
+	})
+}
+
+func (b *block) feedsWindow() bool { return b.next != nil && (b.next.Window != nil || b.next.feedsWindow()) }
 
 // Restore implements Operator.
 func (o *treeOperator) Restore([]byte) error { return errState }

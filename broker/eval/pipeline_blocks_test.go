@@ -9,6 +9,7 @@ import (
 
 	"ayder/broker/problem"
 	"ayder/engine"
+	"ayder/test/testkit"
 )
 
 func (f *store) statement(text string, topics ...string) *stepper {
@@ -121,6 +122,62 @@ func TestOverGetsAnotherTimeAndRepeatsNoRow(t *testing.T) {
 			s.restart()
 		}
 		f.produceTo("l", 0, timed(2, 4)...)
+		s.drain()
+		if fmt.Sprint(s.rows) != `[{"id":1} {"id":2} {"id":3}]` {
+			t.Errorf("restart %v: %q", restart, s.rows)
+		}
+	}
+}
+
+func TestNoReplacementDropsTheRowsThatWaitForOver(t *testing.T) {
+	const (
+		total   = "SELECT id, count(*) OVER (ORDER BY ts) AS n FROM l"
+		pairs   = " FROM l JOIN l r ON r.id = l.id AND r.ts BETWEEN l.ts AND l.ts + INTERVAL '1 second'"
+		windows = " FROM l GROUP BY TUMBLE(ts, INTERVAL '1 second')"
+		counts  = "SELECT count(*) FROM (SELECT ts FROM l QUALIFY row_number() OVER (PARTITION BY id ORDER BY ts) = 1) " +
+			"GROUP BY TUMBLE(ts, INTERVAL '1 second')"
+	)
+	f := newStore(t, 1, "l")
+	plan := func(text string) *Plan {
+		p, err := NewPlan(&f.env, Definition{Into: "out", SQL: text}, nil)
+		testkit.Must(t, err)
+		return p
+	}
+	for _, c := range []struct {
+		old, now string
+		refused  bool
+	}{
+		{firstOfEachID, "SELECT id FROM l", true},
+		{firstOfEachID, strings.Replace(firstOfEachID, "BY ts", "BY _time", 1), true},
+		{total, strings.Replace(total, "BY ts", "BY ts ROWS UNBOUNDED PRECEDING", 1), true},
+		{"SELECT row_number() OVER (ORDER BY l.ts)" + pairs, "SELECT l.ts" + pairs, true},
+		{"SELECT rank() OVER (ORDER BY window_start)" + windows, "SELECT count(*)" + windows, true},
+		{total, total, false},
+		{total, strings.Replace(total, "count(*)", "sum(id)", 1), false},
+		{firstOfEachID, strings.Replace(firstOfEachID, "BY id", "BY other", 1), false},
+		{"SELECT id FROM l", total, false},
+		{counts, strings.Replace(counts, "1 second", "1 minute", 1), false},
+	} {
+		_, err := plan(c.now).Keeps(&f.env, plan(c.old))
+		discarded := plan(c.now).CheckDiscard(&f.env, plan(c.old))
+		if (err == errOverStays) != c.refused || (discarded != nil) != c.refused {
+			t.Errorf("%s after %s: %v, and with a discard: %v", c.now, c.old, err, discarded)
+		}
+	}
+}
+
+func TestTheRowsThatWaitForOverOutlastARebuild(t *testing.T) {
+	const late = "CREATE PIPELINE out INTO out WITH (allowed_lateness = INTERVAL '1 second') AS "
+	for _, restart := range []bool{false, true} {
+		f := newStore(t, 1, "l")
+		s := f.stage("out", late+firstOfEachID, "l")
+		f.produceTo("l", 0, `{"id":1,"ts":100}`, `{"id":2,"ts":2000}`, `{"id":3,"ts":2100}`)
+		s.drain()
+		s.replaceBy(late + strings.Replace(firstOfEachID, "BY id", "BY -id", 1))
+		if restart {
+			s.restart()
+		}
+		f.produceTo("l", 0, `{"id":4,"ts":9000}`)
 		s.drain()
 		if fmt.Sprint(s.rows) != `[{"id":1} {"id":2} {"id":3}]` {
 			t.Errorf("restart %v: %q", restart, s.rows)

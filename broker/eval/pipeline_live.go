@@ -83,11 +83,3 @@ func errTableStays(why any) error {
 	return problem.PipelineConflict.With("the groups of a live table cannot be rebuilt, and %v; create another "+
 		"pipeline into a new topic, or delete this one and its topic first", why)
 }
-
-// CheckDiscard refuses to discard the groups of a table.
-func (p *Plan) CheckDiscard() error {
-	if p.Live() {
-		return errTableStays("open_windows would discard them")
-	}
-	return nil
-}

@@ -265,9 +265,11 @@ func (p *Plan) Keeps(env *Env, old *Plan) (bool, error) {
 		if p.Live() {
 			return false, errTableStays(err)
 		}
-		now, was := query.AsWindowed(op), query.AsWindowed(before)
-		if env.Upgraded() && now != nil && was != nil && now.Timing() == was.Timing() {
+		if env.Upgraded() && hasSameTiming(op, before) {
 			return false, nil
+		}
+		if query.HoldsRows(before) {
+			return false, errOverStays
 		}
 	}
 	how := `set open_windows to "discard" (--discard-windows)`
@@ -277,6 +279,34 @@ func (p *Plan) Keeps(env *Env, old *Plan) (bool, error) {
 	return false, problem.PipelineConflict.With(
 		"the open windows cannot be kept: %v; to drop them, and build the new ones from the log, %s",
 		err, how)
+}
+
+func hasSameTiming(op, old query.Operator) bool {
+	now, was := query.AsWindowed(op), query.AsWindowed(old)
+	return now != nil && was != nil && now.Timing() == was.Timing()
+}
+
+// errOverStays refuses to drop the rows that wait for OVER. Their messages are read, and by another timing a rebuild
+// cannot tell them from those that have had their rows.
+var errOverStays = problem.PipelineConflict.With("the rows that wait for OVER would be lost: a replacement cannot " +
+	"add or remove an OVER, or change its time, whether ties matter to it, or a window or a join's interval beside it; " +
+	"create another pipeline into a new topic, or delete this one and its topic first")
+
+// CheckDiscard refuses to discard what old has and no rebuild brings back: the groups of a table, or rows that wait.
+func (p *Plan) CheckDiscard(env *Env, old *Plan) error {
+	if p.Live() {
+		return errTableStays("open_windows would discard them")
+	}
+	// If old no longer compiles, a discard is the way out.
+	before, err := old.operator(env.schemaByID)
+	if err != nil || !query.HoldsRows(before) {
+		return nil
+	}
+	op, err := p.operator(env.schemaByID)
+	if err == nil && !hasSameTiming(op, before) {
+		return errOverStays
+	}
+	return err
 }
 
 // operator makes what runs it.
