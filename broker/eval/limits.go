@@ -109,6 +109,8 @@ const (
 	pipeSaveHeadBytes  = 96       // what a save has besides the state and the definition, at most
 	pipeJournalSteps   = 1 << 18  // after which a save is due however small they were, so that a replay stays short
 	pipeStateSmall     = 4 << 10  // a state up to this size is saved whenever that helps
+	pipeStateLarge     = 64 << 10 // beyond this size, it is not saved twice within pipeSavePause for its input alone
+	pipeSavePause      = time.Second
 	pipeStateForStrays = 64 << 10 // from this size on, a long run of strays is believed
 
 	// Between saves because messages that a replay needs were deleted.
@@ -121,7 +123,9 @@ const (
 	pipeVisiblePollInterval = 2 * time.Millisecond  // between checks of whether older batches have become visible
 	pipeClockCheckMin       = 50 * time.Millisecond // between steps that only the clock causes
 	pipeUpdateEvery         = 50 * time.Millisecond // between two writes of a live table's changes
-	pipeClockCheckMsMax     = 30e3                  // between looks at the clock, which may be set
+	pipeBacklogUpdateEvery  = time.Second           // the same, while more than pipeBacklogMessages are unread
+	pipeBacklogMessages     = 32 * pipeStepMessages
+	pipeClockCheckMsMax     = 30e3 // between looks at the clock, which may be set
 
 	pipeSilenceMs  = 2000 // that a partition is waited for, after its last message and after the one that waits
 	pipeHoldMsMin  = 30e3 // that a partition which is behind is waited for, however short the idle timeout

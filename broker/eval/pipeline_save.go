@@ -18,6 +18,7 @@ type saver struct {
 	mustSave bool  // before anything more is read
 	saveAt   int64 // the latest time for the next save; 0: none
 	forcedAt int64 // when a save was last due by saveAt
+	savedAt  int64 // when the last save ended; 0: this executor has made none
 	saving   *save // nil: none is in progress
 }
 
@@ -49,7 +50,18 @@ func (r *Executor) saveDue() bool {
 	} else if r.saveAt != 0 {
 		r.mustSave, r.forcedAt = true, netpoll.Now()
 	}
-	return r.mustSave || r.unsavedBytes >= r.stateBytes() || r.unsavedSteps >= pipeJournalSteps
+	return r.mustSave || r.unsavedSteps >= pipeJournalSteps || (r.unsavedBytes >= r.stateBytes() && !r.putsSaveOff())
+}
+
+// putsSaveOff reports whether the last save of a large state is too recent for the next, and if so arranges to look
+// again. Behind a backlog, saving would otherwise take as long as reading. A replay grows by no more than that pause.
+func (r *Executor) putsSaveOff() bool {
+	at := r.savedAt + int64(pipeSavePause)
+	if r.savedAt == 0 || r.stateBytes() <= pipeStateLarge || netpoll.Now() >= at {
+		return false
+	}
+	r.retry(at)
+	return true
 }
 
 // saveSoon is for a journal that needs deleted or evicted messages. The log keeps deleted ones only if their step was
@@ -151,7 +163,7 @@ func (r *Executor) addRecord(s *Step, value []byte) {
 // noteSaved notes that no step up to s will be replayed.
 func (r *Executor) noteSaved(s *Step) {
 	s.Lost += r.lostInReplay
-	r.saver = saver{savedRevision: r.revision, forcedAt: r.forcedAt}
+	r.saver = saver{savedRevision: r.revision, forcedAt: r.forcedAt, savedAt: netpoll.Now()}
 	for i := range r.sources {
 		for _, c := range r.sources[i].cursors {
 			c.saved = c.read

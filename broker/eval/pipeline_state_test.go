@@ -37,6 +37,32 @@ func TestAJournalIsSmallerThanTheInput(t *testing.T) {
 	}
 }
 
+func TestALargeStateIsSavedOnlyAfterAPause(t *testing.T) {
+	f := newStore(t, 1, "l")
+	s := f.pipeline("p", countByID, "l")
+	f.produceTo("l", 0, timed(0, 10_000)...)
+	s.drain()
+	s.mustSave = true
+	s.drain()
+	first := s.progress().JournalFirst
+	s.savedAt = netpoll.Now() + int64(time.Hour) // however slow the machine is
+	for s.unsavedBytes < 3*s.stateBytes() {
+		f.produceTo("l", 0, timed(0, 5000)...)
+		if r := s.run(); r.Err != nil || s.progress().JournalFirst != first {
+			t.Fatalf("%d bytes of state are saved again at once: %v", s.stateBytes(), r.Err)
+		}
+	}
+	s.retryAt = 0
+	if s.saveDue() || s.retryAt != s.savedAt+int64(pipeSavePause) {
+		t.Errorf("without further messages, it looks again at %d", s.retryAt)
+	}
+	s.savedAt = netpoll.Now() - int64(pipeSavePause)
+	s.drain()
+	if s.unsavedBytes > 0 || s.progress().JournalFirst == first {
+		t.Error("no save after the pause")
+	}
+}
+
 func TestAnInterruptedSaveIsPassedOver(t *testing.T) {
 	f := newStore(t, 1, "l")
 	f.env.Memory = 32 << 20 // for small pieces

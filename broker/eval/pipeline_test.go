@@ -16,6 +16,7 @@ import (
 	"ayder/broker/brokertest"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/netpoll"
 	"ayder/test/testkit"
 )
 
@@ -144,6 +145,9 @@ func (s *stepper) update(u engine.PipelineUpdate) {
 // once does one piece of work.
 func (s *stepper) once() Result {
 	s.scanAfter = 0
+	if s.savedAt <= netpoll.Now() { // so the machine's speed decides no save
+		s.savedAt = 0
+	}
 	r := s.work(s.worker)
 	if step := r.Step; step != nil {
 		s.f.commit(func(shard *engine.Shard, b *record.Batch) (any, error) {
