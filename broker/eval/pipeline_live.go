@@ -23,8 +23,8 @@ func (r *Executor) update() bool {
 	if !r.changed() || r.emitted > 0 || r.pending() {
 		return false
 	}
-	if netpoll.Now() < r.updateAfter && !r.pipe.Spec().Paused {
-		r.retry(r.updateAfter)
+	if at := r.updateAt(); netpoll.Now() < at && !r.pipe.Spec().Paused {
+		r.retry(at)
 		return false
 	}
 	r.rowBytesLeft = math.MaxInt
@@ -37,6 +37,21 @@ func (r *Executor) update() bool {
 		r.updateAfter = netpoll.Now() + int64(pipeUpdateEvery)
 	}
 	return true
+}
+
+// updateAt is the earliest time to write changes. Behind a backlog the rows are out of date anyway, and writing them
+// as often would only make it last longer.
+func (r *Executor) updateAt() int64 {
+	var unread uint64
+	for i := range r.sources {
+		for _, c := range r.sources[i].cursors {
+			unread += c.end - min(c.read, c.end)
+		}
+	}
+	if unread > pipeBacklogMessages {
+		return r.updateAfter + int64(pipeBacklogUpdateEvery-pipeUpdateEvery)
+	}
+	return r.updateAfter
 }
 
 // replayUpdate may find fewer changes, if messages were lost.

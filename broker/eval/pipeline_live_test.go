@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"time"
 
 	"ayder/broker/problem"
 	"ayder/engine"
@@ -56,6 +57,26 @@ func (s *tableStepper) steps(due bool) (r Result) {
 		r = s.step(due)
 	}
 	return r
+}
+
+func TestChangesGatherLongerBehindABacklog(t *testing.T) {
+	f := newStore(t, 1, "l")
+	s := f.liveTable("", "SELECT count(*) AS n FROM l", "l")
+	for range 4 {
+		f.produceTo("l", 0, make([]string, pipeBacklogMessages/3)...)
+	}
+	for s.counts.Scanned == 0 {
+		s.step(false)
+	}
+	s.updateAfter = 0
+	if wait := time.Duration(s.updateAt()); wait+pipeUpdateEvery != pipeBacklogUpdateEvery {
+		t.Errorf("behind a backlog, changes wait %v longer", wait)
+	}
+	s.steps(false)
+	s.updateAfter = 0
+	if s.updateAt() != 0 {
+		t.Error("they still do at its end")
+	}
 }
 
 func TestChangesGatherUntilTheyAreDue(t *testing.T) {
