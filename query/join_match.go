@@ -12,6 +12,7 @@ type pair struct {
 	key   []byte // see appendKey
 	sides [2]half
 	alone bool // its message can have no partner
+	read  bool // the statement's row has its values, from the join's condition
 }
 
 // half is a row's message of one side.
@@ -366,7 +367,7 @@ func distance(e, o *joinEntry) int64 { return max(e.timeMs-o.timeMs, o.timeMs-e.
 // pairOf is the row of a message and one that waits.
 func (j *joiner) pairOf(e *joinEntry, shown []byte, slot int32) *pair {
 	p := &j.row
-	p.key = j.buf.key(slot)
+	p.key, p.read = j.buf.key(slot), false
 	p.sides[e.side] = e.half(shown)
 	p.sides[1-e.side] = j.buf.entries.at(slot).half(j.buf.shown(slot))
 	return p
@@ -375,7 +376,7 @@ func (j *joiner) pairOf(e *joinEntry, shown []byte, slot int32) *pair {
 // emitUnmatched emits the row of a message without a partner.
 func (j *joiner) emitUnmatched(e *joinEntry, key, shown []byte) bool {
 	p := &j.row
-	p.key = key
+	p.key, p.read = key, false
 	p.sides[e.side], p.sides[1-e.side] = e.half(shown), half{}
 	if !j.emit(p) {
 		return false

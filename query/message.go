@@ -21,6 +21,10 @@ type Message struct {
 	Headers   []Header // only for a filter or a statement that reads them
 	Tombstone bool     // its value is null, which deletes its key
 	StoredMs  uint64   // only for a KeyIndex: when the server stored it; a producer may have chosen TimeMs
+
+	// If Clocked, EventMs is its time by the Clock of its source, or math.MinInt64 for none. That saves decoding it.
+	Clocked bool
+	EventMs int64
 }
 
 // PartitionKey tells the partitions of a source apart. In a single topic it is the partition's number.

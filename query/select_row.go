@@ -93,8 +93,10 @@ func (r *selectRow) read(d Decoder, m *Message) error {
 func (r *selectRow) readPair(p *pair) {
 	r.pairsWork += pairWork + r.calc.work()
 	r.begin()
-	for side := range p.sides {
-		r.load(side, p.sides[side].shown)
+	if !p.read {
+		r.load(0, p.sides[0].shown)
+		r.load(1, p.sides[1].shown)
+		p.read = true
 	}
 }
 

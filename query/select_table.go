@@ -2,6 +2,7 @@ package query
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"strings"
@@ -267,11 +268,32 @@ func (r *tableReader) appendRow(b []byte, m *Message) ([]byte, error) {
 
 // loadKept puts what appendKept made into these slots of values, which then refer to it. Nothing gives nulls.
 func loadKept(values []Value, slots []int, kept []byte) {
-	r := codec.NewReader(kept)
 	for _, slot := range slots {
-		values[slot] = Value{}
-		if r.Len() > 0 {
-			values[slot] = readValue(&r)
+		v := &values[slot]
+		*v = Value{}
+		if n := v.setCommon(kept); n > 0 {
+			kept = kept[n:]
+		} else if len(kept) > 0 {
+			r := codec.NewReader(kept)
+			*v = readValue(&r)
+			kept = r.Rest()
 		}
 	}
+}
+
+// setCommon is readValue for an integer or plain text, made in place in a zero Value. It returns the bytes that it has
+// read, or 0 for any other value. A join reads each kept value once for each pair.
+func (v *Value) setCommon(b []byte) int {
+	switch {
+	case len(b) > 8 && Kind(b[0]) == Int:
+		v.kind, v.bits = Int, binary.LittleEndian.Uint64(b[1:])
+		return 1 + 8
+	case len(b) > 1 && Kind(b[0]) == String:
+		size, n := binary.Uvarint(b[1:])
+		if end := 1 + n + int(size); n > 0 && size <= uint64(len(b)-1-n) && !hasMark(b[1+n:end]) {
+			v.kind, v.text = String, b[1+n:end:end]
+			return end
+		}
+	}
+	return 0
 }

@@ -165,6 +165,9 @@ func (o *treeOperator) take(source int, m *Message, stray bool, emit func(Row)) 
 
 // timeOf is math.MinInt64 for a message without a time.
 func (o *treeOperator) timeOf(source int, m *Message) int64 {
+	if m.Clocked {
+		return m.EventMs
+	}
 	ms, ok := int64(m.TimeMs), m.TimeMs <= timeMsMax
 	if !o.clocks[source].isLogTime() {
 		ms, ok = o.readClock(source, m)

@@ -233,6 +233,9 @@ func (r *Executor) feed(c *pipeCursor, offset uint64) error {
 		r.rewind(c)
 	}
 	r.entry.message(action, c, offset)
+	// A message may have lacked a time only because its schema has come since. A replay would then find one.
+	r.message.EventMs = c.times[c.i]
+	r.message.Clocked = r.sources[c.source].clock != nil && (r.message.EventMs != noTime || r.schemas == 0)
 	late, skipped, err := r.push(c, action)
 	if err != nil {
 		return &Failure{fmt.Sprintf("message at %s: %v", c.describe(offset), err), new(id)}
