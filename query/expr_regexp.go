@@ -29,6 +29,8 @@ type pattern struct {
 	*regexp.Regexp
 	cost   int
 	global bool
+
+	literal regexpLiteral
 }
 
 func slowRanges(source string) int {
@@ -103,7 +105,7 @@ func compilePattern(flags, source string) (*pattern, error) {
 	if size > regexpSizeMax {
 		return nil, tooLarge
 	}
-	p := &pattern{cost: regexpStepWork * len(program.Inst)}
+	p := &pattern{cost: regexpStepWork * len(program.Inst), literal: literalOf(tree)}
 	p.Regexp, err = regexp.Compile(source)
 	return p, err
 }
