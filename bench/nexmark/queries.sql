@@ -32,7 +32,7 @@ WITH sold AS (
   SELECT a.auction.category, max(b.bid.price) AS price
   FROM nexmark a JOIN nexmark b
     ON a.auction.id = b.bid.auction AND b.bid.dateTime BETWEEN a.auction.dateTime AND a.auction.expires
-    AND b.bid.dateTime <= a.auction.dateTime + INTERVAL '10 seconds'
+    AND b.bid.dateTime <= a.auction.dateTime + INTERVAL '1 second'
   WHERE a.event_type = 1 AND b.event_type = 2
   GROUP BY a.auction.id, a.auction.category, TUMBLE(a.auction.dateTime, INTERVAL '1 second')
 )
@@ -55,7 +55,7 @@ WITH sold AS (
   SELECT a.auction.id, a.auction.seller, a.auction.expires, max(b.bid.price) AS price
   FROM nexmark a JOIN nexmark b
     ON a.auction.id = b.bid.auction AND b.bid.dateTime BETWEEN a.auction.dateTime AND a.auction.expires
-    AND b.bid.dateTime <= a.auction.dateTime + INTERVAL '10 seconds'
+    AND b.bid.dateTime <= a.auction.dateTime + INTERVAL '1 second'
   WHERE a.event_type = 1 AND b.event_type = 2
   GROUP BY 1, 2, 3, TUMBLE(a.auction.dateTime, INTERVAL '1 second')
 )
@@ -82,20 +82,26 @@ WHERE p.event_type = 0 AND a.event_type = 1
   AND time_bucket(INTERVAL '10 seconds', p.person.dateTime) = time_bucket(INTERVAL '10 seconds', a.auction.dateTime)
 GROUP BY p.person.id, p.person.name, TUMBLE(p.person.dateTime, INTERVAL '10 seconds');
 
--- Each auction with its winning bid so far. Of equal bids, the first wins.
+-- Each closed auction with its winning bid. Of equal bids, arg_min takes the first.
 CREATE PIPELINE q9 INTO q9 WITH (allowed_lateness = INTERVAL '4 seconds') AS
-SELECT a.auction.id,
-  any_value(a.auction.itemName) AS itemName, any_value(a.auction.description) AS description,
-  any_value(a.auction.initialBid) AS initialBid, any_value(a.auction.reserve) AS reserve,
-  any_value(a.auction.dateTime) AS dateTime, any_value(a.auction.expires) AS expires,
-  any_value(a.auction.seller) AS seller, any_value(a.auction.category) AS category, any_value(a.auction.extra) AS extra,
-  a.auction.id AS auction, arg_min(b.bid.bidder, -b.bid.price) AS bidder, max(b.bid.price) AS price,
-  arg_min(b.bid.dateTime, -b.bid.price) AS bid_dateTime, arg_min(b.bid.extra, -b.bid.price) AS bid_extra
+SELECT a.auction.id, a.auction.id AS auction, max(b.bid.price) AS price,
+  arg_min(a.auction.itemName, -b.bid.price) AS itemName,
+  arg_min(a.auction.description, -b.bid.price) AS description,
+  arg_min(a.auction.initialBid, -b.bid.price) AS initialBid,
+  arg_min(a.auction.reserve, -b.bid.price) AS reserve,
+  arg_min(a.auction.dateTime, -b.bid.price) AS dateTime,
+  arg_min(a.auction.expires, -b.bid.price) AS expires,
+  arg_min(a.auction.seller, -b.bid.price) AS seller,
+  arg_min(a.auction.category, -b.bid.price) AS category,
+  arg_min(a.auction.extra, -b.bid.price) AS extra,
+  arg_min(b.bid.bidder, -b.bid.price) AS bidder,
+  arg_min(b.bid.dateTime, -b.bid.price) AS bid_dateTime,
+  arg_min(b.bid.extra, -b.bid.price) AS bid_extra
 FROM nexmark a JOIN nexmark b
   ON a.auction.id = b.bid.auction AND b.bid.dateTime BETWEEN a.auction.dateTime AND a.auction.expires
-  AND b.bid.dateTime <= a.auction.dateTime + INTERVAL '10 seconds'
+  AND b.bid.dateTime <= a.auction.dateTime + INTERVAL '1 second'
 WHERE a.event_type = 1 AND b.event_type = 2
-GROUP BY a.auction.id;
+GROUP BY a.auction.id, TUMBLE(a.auction.dateTime, INTERVAL '1 second');
 
 -- Every bid, with the day and the minute by which a log would file it.
 CREATE PIPELINE q10 INTO q10 AS
