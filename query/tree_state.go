@@ -85,7 +85,9 @@ func HoldsRows(op Operator) bool {
 	})
 }
 
-func (b *block) feedsWindow() bool { return b.next != nil && (b.next.Window != nil || b.next.feedsWindow()) }
+func (b *block) feedsWindow() bool {
+	return b.next != nil && (b.next.Window != nil || b.next.feedsWindow())
+}
 
 // Restore implements Operator.
 func (o *treeOperator) Restore([]byte) error { return errState }

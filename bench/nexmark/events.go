@@ -124,7 +124,8 @@ func generate(seed uint64, count, perSecond int) []event {
 		}
 	}
 	at += moment(time.Hour.Milliseconds())
-	p, a, b := g.person(at), g.auction(at), g.bid(at)
+	p, a := g.person(at), g.auction(at)
+	b := g.bid(at)
 	a.Auction.Seller, b.Bid.Auction = p.Person.ID, firstID
 	return append(events, p, a, b)
 }

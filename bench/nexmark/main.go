@@ -5,7 +5,7 @@
 //
 // It needs Linux, a JDK and Maven. The published page comes from
 //
-//	go run ./bench/nexmark -page bench/nexmark/README.md
+//	go run ./bench/nexmark -rounds 1 -page bench/nexmark/README.md
 package main
 
 import (

@@ -369,8 +369,10 @@ func comparePrices(a, b *bid) int { return cmp.Compare(a.Price, b.Price) }
 func auctionStatistics(events []event, emit func(moment, row)) {
 	for _, all := range groupBids(events, func(b *bid) [2]any { return [2]any{b.Auction, b.day()} }) {
 		r := row{
-			"auction": all[0].Auction, "day": all[0].day(), "avg_price": averagePrice(all), "sum_price": totalPrice(all),
-			"min_price": slices.MinFunc(all, comparePrices).Price, "max_price": slices.MaxFunc(all, comparePrices).Price,
+			"auction": all[0].Auction, "day": all[0].day(),
+			"avg_price": averagePrice(all), "sum_price": totalPrice(all),
+			"min_price": slices.MinFunc(all, comparePrices).Price,
+			"max_price": slices.MaxFunc(all, comparePrices).Price,
 		}
 		for rank, some := range byPrice(all) {
 			r[rank+"_bids"] = int64(len(some))
@@ -428,7 +430,9 @@ func channelID(events []event, emit func(moment, row)) {
 func folders(events []event, emit func(moment, row)) {
 	for b := range bids(events) {
 		r, parts := b.rowWithChannel(), strings.Split(b.URL, "/")
-		r["dir1"], r["dir2"], r["dir3"] = parts[3], parts[4], parts[5]
+		for i, column := range []string{"dir1", "dir2", "dir3"} {
+			r[column] = parts[3+i]
+		}
 		emit(0, r)
 	}
 }

@@ -30,7 +30,7 @@ func TestPipelinesWriteTheRowsOfTheModels(t *testing.T) {
 			testkit.Must(t, createTopic(c, q.name, want.isTable))
 			if want.isTable { // run goes by a pause in its steps, which a busy machine makes too
 				testkit.Must(t, c.Call("POST", "/broker/sql", q.statement(), nil))
-				testkit.Eventually(t, "the table has its last rows", func() bool { return want.check(c, q.name) == nil })
+				testkit.Eventually(t, "the table is complete", func() bool { return want.check(c, q.name) == nil })
 				return
 			}
 			_, err := s.run(c, q, want)
@@ -64,6 +64,26 @@ func TestWrongRowsAreFound(t *testing.T) {
 		}
 		if err := want.checkCount(c, topic); (err == nil) != (len(rows) == 2) {
 			t.Errorf("the count of %s: %v", topic, err)
+		}
+	}
+}
+
+func TestOnlyTheLastRowsOfATableCount(t *testing.T) {
+	want := expect(query{key: "id", model: func(_ []event, emit func(moment, row)) {
+		emit(0, row{"id": int64(1), "n": int64(5), "rank_number": int64(1)})
+		emit(0, row{"id": int64(1), "n": int64(4), "rank_number": int64(2)})
+	}}, nil, 0)
+	right := row{"id": 1, "top": []row{{"n": 5}, {"n": 4}}}
+	swapped := row{"id": 1, "top": []row{{"n": 4}, {"n": 5}}}
+	c := proc.Run(t, proc.Options{}).Connect(t)
+	for topic, messages := range map[string][]envelope{
+		"right":    {{Key: "1", Value: swapped}, {Key: "1", Value: right}},
+		"replaced": {{Key: "1", Value: right}, {Key: "1", Value: swapped}},
+		"repeated": {{Key: "1", Value: right}, {Key: "2", Value: right}},
+	} {
+		testkit.Must(t, fill(c, topic, true, len(messages), func(i int) envelope { return messages[i] }))
+		if err := want.checkCount(c, topic); (err == nil) != (topic == "right") {
+			t.Errorf("%s: %v", topic, err)
 		}
 	}
 }

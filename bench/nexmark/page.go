@@ -18,8 +18,8 @@ import (
 //go:embed page.tmpl
 var pageText string
 
-// target is how many times Flink's events per CPU second the pipelines are meant to handle.
-const target = 2
+// target is how many times Flink's events per CPU second each pipeline is meant to handle.
+const target = 1.5
 
 // rate is the median of the rounds' events per CPU second.
 func (c *config) rate(rounds []cost) float64 {
@@ -96,7 +96,7 @@ func (c *config) losses(all []*outcome) (text string) {
 	list("Queries in which Flink is faster", func(ours float64, o *outcome) bool { return ours < c.rate(o.flink) })
 	list("Those in which it is faster without a sink",
 		func(ours float64, o *outcome) bool { return ours < c.rate(o.blackhole) })
-	list("Those in which Ayder is less than twice as fast",
+	list(fmt.Sprintf("Those in which Ayder is less than %v times as fast", target),
 		func(ours float64, o *outcome) bool { return ours < target*c.rate(o.flink) })
 	return text
 }

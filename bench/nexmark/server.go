@@ -54,7 +54,8 @@ func (s *server) load(c *testkit.Client) error {
 }
 
 func createTopic(c *testkit.Client, name string, compact bool) error {
-	return c.Call("POST", "/broker/topics", fmt.Appendf(nil, `{"name":%q,"partitions":1,"compact":%t}`, name, compact), nil)
+	settings := fmt.Appendf(nil, `{"name":%q,"partitions":1,"compact":%t}`, name, compact)
+	return c.Call("POST", "/broker/topics", settings, nil)
 }
 
 func fill(c *testkit.Client, topic string, compact bool, count int, message func(i int) envelope) error {
@@ -112,7 +113,8 @@ func awaitRows(c *testkit.Client, pipeline string, want expected) (stateBytes in
 		var d pipetest.Description
 		err := c.Call("GET", "/broker/pipelines/"+pipeline, nil, &d)
 		stateBytes = max(stateBytes, int64(d.MemoryBytes))
-		if quiet++; d.Steps != steps {
+		quiet++
+		if d.Steps != steps {
 			steps, quiet = d.Steps, 0
 		}
 		done := d.Rows >= want.count

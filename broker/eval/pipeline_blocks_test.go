@@ -134,8 +134,8 @@ func TestNoReplacementDropsTheRowsThatWaitForOver(t *testing.T) {
 		total   = "SELECT id, count(*) OVER (ORDER BY ts) AS n FROM l"
 		pairs   = " FROM l JOIN l r ON r.id = l.id AND r.ts BETWEEN l.ts AND l.ts + INTERVAL '1 second'"
 		windows = " FROM l GROUP BY TUMBLE(ts, INTERVAL '1 second')"
-		counts  = "SELECT count(*) FROM (SELECT ts FROM l QUALIFY row_number() OVER (PARTITION BY id ORDER BY ts) = 1) " +
-			"GROUP BY TUMBLE(ts, INTERVAL '1 second')"
+		counts  = "SELECT count(*) FROM (SELECT ts FROM l QUALIFY row_number() OVER (PARTITION BY id ORDER BY ts) " +
+			"= 1) GROUP BY TUMBLE(ts, INTERVAL '1 second')"
 	)
 	f := newStore(t, 1, "l")
 	plan := func(text string) *Plan {

@@ -289,8 +289,8 @@ func hasSameTiming(op, old query.Operator) bool {
 // errOverStays refuses to drop the rows that wait for OVER. Their messages are read, and by another timing a rebuild
 // cannot tell them from those that have had their rows.
 var errOverStays = problem.PipelineConflict.With("the rows that wait for OVER would be lost: a replacement cannot " +
-	"add or remove an OVER, or change its time, whether ties matter to it, or a window or a join's interval beside it; " +
-	"create another pipeline into a new topic, or delete this one and its topic first")
+	"add or remove an OVER, or change its time, whether ties matter to it, or a window or a join's interval " +
+	"beside it; create another pipeline into a new topic, or delete this one and its topic first")
 
 // CheckDiscard refuses to discard what old has and no rebuild brings back: the groups of a table, or rows that wait.
 func (p *Plan) CheckDiscard(env *Env, old *Plan) error {
