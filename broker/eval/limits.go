@@ -91,6 +91,9 @@ const (
 	pipeNotesBytes   = 2 << 10              // of a step's head and notes, about
 	pipePageEncoded  = 32                   // bytes of a page in a step, at most
 
+	pipeMemoryCheckBytes    = 16 << 10 // of messages and work, after which a large state's memory is checked
+	pipeMemoryCheckMessages = 8        // likewise
+
 	pipeArenaKept    = 4 << 20              // memory for rows that a pipeline at work keeps
 	pipeIdleBytes    = 4 << 10              // of messages and rows, whose buffers an idle pipeline may keep
 	pipeReleaseEvery = 5 * time.Second      // at most, because new decoders compile their schemas again

@@ -132,6 +132,23 @@ func (r *Executor) fits() bool {
 	return n <= r.claim.bytes || r.claim.resize(n+n/32) || r.claim.resize(n)
 }
 
+// stillFits is fits between the messages of a step. Adding a state's memory up takes about as long as a small message
+// does, so a large state is left alone for a few of those.
+func (r *Executor) stillFits() bool {
+	done := r.takenBytes + r.takenWork + r.entry.count*pipeMemoryCheckBytes/pipeMemoryCheckMessages
+	if done < r.fitsUntil {
+		return true
+	}
+	if r.claim.bytes > pipeStateLarge {
+		r.fitsUntil = done + pipeMemoryCheckBytes
+	}
+	if !r.fits() {
+		r.fitsUntil = 0
+		return false
+	}
+	return true
+}
+
 // checkMemory returns a *MemoryShortage unless the state fits. That asks for room to grow, or the pipeline would come
 // back for only a few messages; but for no more than half of what the budget could ever add.
 func (r *Executor) checkMemory() error {

@@ -63,7 +63,7 @@ func (r *Executor) place(c *pipeCursor) (there bool, err error) {
 			s.comeTrue(arrivalMs)
 			c.placeMs = max(c.latestMs, min(s.reachedMs, arrivalMs-pipeSilenceMs, slices.Min(times)))
 		}
-	case !r.unordered(c) && r.makesNextLate(times[0], times[1:]):
+	case times[0] != noTime && !r.unordered(c) && r.makesNextLate(times[0], times[1:]):
 		c.placeMs = noTime
 	default:
 		c.placeMs, c.stray = times[0], false
@@ -117,7 +117,7 @@ func (r *Executor) unordered(c *pipeCursor) bool {
 func (r *Executor) makesNextLate(ms int64, next []int64) bool {
 	late := 0
 	for _, n := range next {
-		if n != noTime && r.isBehind(n, ms) {
+		if n < ms && n != noTime && r.isBehind(n, ms) {
 			late++
 		}
 	}
@@ -137,7 +137,7 @@ func (r *Executor) pick() *pipeCursor {
 	}
 	behind := r.slowestSource()
 	for i := range r.sources {
-		if r.isFarAhead(i, behind) && r.fellBack(i, behind) {
+		if i != behind && r.isFarAhead(i, behind) && r.fellBack(i, behind) {
 			if c := r.first(i); c != nil {
 				return c
 			}

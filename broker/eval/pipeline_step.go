@@ -39,6 +39,7 @@ type draft struct {
 
 	taken, takenBytes int // of messages
 	takenWork         int // see query.Metered
+	fitsUntil         int // see stillFits
 	entry             journalEntry
 }
 
@@ -160,7 +161,7 @@ func (r *Executor) read() error {
 // canTakeMore reports whether the step may go on.
 func (r *Executor) canTakeMore() bool {
 	return r.entry.count < pipeStepMessages && r.takenBytes < pipeStepBytes && len(r.rows) < pipeStepRows &&
-		r.takenWork < pipeStepWork && !r.full() && r.fits() && (r.rebuild != nil || !r.rebuildIsDue()) &&
+		r.takenWork < pipeStepWork && !r.full() && r.stillFits() && (r.rebuild != nil || !r.rebuildIsDue()) &&
 		(r.tables == nil || r.foundBytes() < r.pieceBytes()/2)
 }
 
