@@ -26,15 +26,16 @@ FROM nexmark a JOIN nexmark p
   AND p._time BETWEEN a._time - INTERVAL '36500 days' AND a._time + INTERVAL '36500 days'
 WHERE a.event_type = 1 AND p.event_type = 0 AND a.auction.category = 10 AND p.person.state IN ('OR', 'ID', 'CA');
 
--- The average price at which each category's auctions have closed. The window waits for an auction's last bid.
+-- The average price at which each category's auctions have closed. An auction lasts up to a second, and the window
+-- waits for its last bid.
 CREATE PIPELINE q4 INTO q4 WITH (allowed_lateness = INTERVAL '4 seconds') AS
 WITH sold AS (
   SELECT a.auction.category, max(b.bid.price) AS price
   FROM nexmark a JOIN nexmark b
     ON a.auction.id = b.bid.auction AND b.bid.dateTime BETWEEN a.auction.dateTime AND a.auction.expires
-    AND b.bid.dateTime <= a.auction.dateTime + INTERVAL '1 second'
+    AND b._time BETWEEN a._time AND a._time + INTERVAL '1 second'
   WHERE a.event_type = 1 AND b.event_type = 2
-  GROUP BY a.auction.id, a.auction.category, TUMBLE(a.auction.dateTime, INTERVAL '1 second')
+  GROUP BY a.auction.id, a.auction.category, TUMBLE(a._time, INTERVAL '1 second')
 )
 SELECT category, sum(price) // count(*) AS avg_price
 FROM sold
@@ -55,9 +56,9 @@ WITH sold AS (
   SELECT a.auction.id, a.auction.seller, a.auction.expires, max(b.bid.price) AS price
   FROM nexmark a JOIN nexmark b
     ON a.auction.id = b.bid.auction AND b.bid.dateTime BETWEEN a.auction.dateTime AND a.auction.expires
-    AND b.bid.dateTime <= a.auction.dateTime + INTERVAL '1 second'
+    AND b._time BETWEEN a._time AND a._time + INTERVAL '1 second'
   WHERE a.event_type = 1 AND b.event_type = 2
-  GROUP BY 1, 2, 3, TUMBLE(a.auction.dateTime, INTERVAL '1 second')
+  GROUP BY 1, 2, 3, TUMBLE(a._time, INTERVAL '1 second')
 )
 SELECT seller, floor(list_avg(list(price ORDER BY expires DESC, id DESC)[1:10])) AS avg_price
 FROM sold
@@ -99,9 +100,9 @@ SELECT a.auction.id, a.auction.id AS auction, max(b.bid.price) AS price,
   arg_min(b.bid.extra, -b.bid.price) AS bid_extra
 FROM nexmark a JOIN nexmark b
   ON a.auction.id = b.bid.auction AND b.bid.dateTime BETWEEN a.auction.dateTime AND a.auction.expires
-  AND b.bid.dateTime <= a.auction.dateTime + INTERVAL '1 second'
+  AND b._time BETWEEN a._time AND a._time + INTERVAL '1 second'
 WHERE a.event_type = 1 AND b.event_type = 2
-GROUP BY a.auction.id, TUMBLE(a.auction.dateTime, INTERVAL '1 second');
+GROUP BY a.auction.id, TUMBLE(a._time, INTERVAL '1 second');
 
 -- Every bid, with the day and the minute by which a log would file it.
 CREATE PIPELINE q10 INTO q10 AS
