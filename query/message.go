@@ -25,6 +25,8 @@ type Message struct {
 	// If Clocked, EventMs is its time by the Clock of its source, or math.MinInt64 for none. That saves decoding it.
 	Clocked bool
 	EventMs int64
+
+	decoded *decodedMessage // see DecodedPage.Attach
 }
 
 // PartitionKey tells the partitions of a source apart. In a single topic it is the partition's number.
