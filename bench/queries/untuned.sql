@@ -7,7 +7,7 @@ FROM clicks GROUP BY 1;
 
 -- search: rows by `contains`, `starts_with` and `BETWEEN`
 SELECT id, session, trim(replace(page.title, 'Lamp', '')) AS rest FROM clicks
-WHERE contains(page.url, '/garden/') AND starts_with(page.title, 'Große') AND ms BETWEEN 100 AND 200;
+WHERE contains(page.url, 'example/garden') AND starts_with(page.title, 'Große') AND ms BETWEEN 100 AND 200;
 
 -- pairs: `SELECT DISTINCT`
 SELECT DISTINCT visitor.city, agent FROM clicks;
@@ -45,7 +45,8 @@ FROM quarters, range(4) AS r(i) GROUP BY 1;
 
 -- union: `UNION ALL` of two topics
 SELECT source, count(*) AS n, sum(worth) AS total
-FROM (SELECT kind AS source, price AS worth FROM clicks WHERE visitor.premium UNION ALL SELECT method, amount FROM payments)
+FROM (SELECT kind AS source, price AS worth FROM clicks WHERE visitor.premium
+  UNION ALL SELECT method, amount FROM payments)
 GROUP BY source;
 
 -- first: the first click of each user, by `row_number()`
