@@ -22,6 +22,10 @@ type Message struct {
 	Tombstone bool     // its value is null, which deletes its key
 	StoredMs  uint64   // only for a KeyIndex: when the server stored it; a producer may have chosen TimeMs
 
+	// If Clocked, EventMs is its time by the Clock of its source, or math.MinInt64 for none. That saves decoding it.
+	Clocked bool
+	EventMs int64
+
 	decoded *decodedMessage // see DecodedPage.Attach
 }
 

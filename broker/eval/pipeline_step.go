@@ -39,6 +39,7 @@ type draft struct {
 
 	taken, takenBytes int // of messages
 	takenWork         int // see query.Metered
+	fitsUntil         int // see stillFits
 	entry             journalEntry
 }
 
@@ -160,7 +161,7 @@ func (r *Executor) read() error {
 // canTakeMore reports whether the step may go on.
 func (r *Executor) canTakeMore() bool {
 	return r.entry.count < pipeStepMessages && r.takenBytes < pipeStepBytes && len(r.rows) < pipeStepRows &&
-		r.takenWork < pipeStepWork && !r.full() && r.fits() && (r.rebuild != nil || !r.rebuildIsDue()) &&
+		r.takenWork < pipeStepWork && !r.full() && r.stillFits() && (r.rebuild != nil || !r.rebuildIsDue()) &&
 		(r.tables == nil || r.foundBytes() < r.pieceBytes()/2)
 }
 
@@ -233,6 +234,9 @@ func (r *Executor) feed(c *pipeCursor, offset uint64) error {
 		r.rewind(c)
 	}
 	r.entry.message(action, c, offset)
+	// A message may have lacked a time only because its schema has come since. A replay would then find one.
+	r.message.EventMs = c.times[c.i]
+	r.message.Clocked = r.sources[c.source].clock != nil && (r.message.EventMs != noTime || r.schemas == 0)
 	late, skipped, err := r.push(c, action)
 	if err != nil {
 		return &Failure{fmt.Sprintf("message at %s: %v", c.describe(offset), err), new(id)}
