@@ -20,6 +20,7 @@ import (
 const (
 	historyTopic = "history"
 	textBytes    = 1000 // of a message
+	eventBytes   = 590  // likewise, about
 )
 
 // The figures of -partitions.
@@ -65,8 +66,18 @@ func (c *config) compareDownloads() (err error) {
 	d.bucket.latency.Store(int64(c.latency))
 	d.bucket.line.limit(c.lineMbit)
 	files, size := d.bucket.files()
+	shown := shownWithPartitions
+	if c.queries {
+		shown = shownWithQueries
+	}
 	fmt.Fprintf(c.out, "| %d partitions, %d files, %.1f MB | %s |\n|%s\n", c.partitions, files, float64(size)/1e6,
-		strings.Join(shownWithPartitions, " | "), strings.Repeat("---|", 1+len(shownWithPartitions)))
+		strings.Join(shown, " | "), strings.Repeat("---|", 1+len(shown)))
+	if c.queries {
+		if err := d.measureQueries(); err != nil {
+			return d.server.failure(err)
+		}
+		return nil
+	}
 	for _, replay := range wholeReplays {
 		if err := d.measure(replay.name, replay.read); err != nil {
 			return d.server.failure(fmt.Errorf("%s: %w", replay.name, err))
@@ -75,21 +86,32 @@ func (c *config) compareDownloads() (err error) {
 	return nil
 }
 
+// textLines are random text.
+func textLines() func(body []byte, timeMs int) []byte {
+	random, noise := rand.NewChaCha8([32]byte{}), make([]byte, textBytes*3/4)
+	return func(body []byte, timeMs int) []byte {
+		_, _ = random.Read(noise)
+		return fmt.Appendf(body, `{"ts_ms":%d,"value":{"n":1,"text":"%s"}}`+"\n",
+			timeMs, base64.StdEncoding.EncodeToString(noise))
+	}
+}
+
 // fill gives all partitions the same times, so that an export needs them side by side.
 func (d *downloads) fill() error {
 	const path = "/broker/topics/" + historyTopic
-	s, random := d.server, rand.NewChaCha8([32]byte{})
+	s, appendLine, valueBytes := d.server, textLines(), textBytes
+	if d.queries {
+		appendLine, valueBytes = eventLines(), eventBytes
+	}
 	_, err := s.ask("POST", "/broker/topics", fmt.Sprintf(`{"name":%q,"partitions":%d}`, historyTopic, d.partitions))
-	each := max(int(d.historyMB*1e6)/textBytes/d.files/d.partitions, 1)
-	startMs := int(time.Now().Add(-time.Hour).UnixMilli())
+	each := max(int(d.historyMB*1e6)/valueBytes/d.files/d.partitions, 1)
+	startMs := int(historyStart.UnixMilli())
 	for file := 0; file < d.files && err == nil; file++ {
 		for n := 0; n < d.partitions*each && err == nil; {
 			var body []byte
-			partition, noise := n/each, make([]byte, textBytes*3/4)
+			partition := n / each
 			for end := min(n+batchMax, (partition+1)*each); n < end; n++ {
-				_, _ = random.Read(noise)
-				body = fmt.Appendf(body, `{"ts_ms":%d,"value":{"n":1,"text":"%s"}}`+"\n",
-					startMs+file*each+n%each, base64.StdEncoding.EncodeToString(noise))
+				body = appendLine(body, startMs+file*each+n%each)
 			}
 			_, err = s.ask("POST", fmt.Sprint(path, "/produce-ndjson?envelope=1&partition=", partition), string(body))
 		}
@@ -104,8 +126,8 @@ func (d *downloads) fill() error {
 	return err
 }
 
-// measure restarts the server, for an empty cache.
-func (d *downloads) measure(name string, read func(*downloads) (int, error)) (err error) {
+// restart empties the server's cache.
+func (d *downloads) restart() error {
 	s := d.server
 	if err := s.Stop(); err != nil {
 		return err
@@ -115,7 +137,11 @@ func (d *downloads) measure(name string, read func(*downloads) (int, error)) (er
 		return err
 	}
 	s.Server, d.refused = restarted, 0
-	if err := s.awaitRest(); err != nil {
+	return s.awaitRest()
+}
+
+func (d *downloads) measure(name string, read func(*downloads) (int, error)) error {
+	if err := d.restart(); err != nil {
 		return err
 	}
 	requests, sent := d.bucket.reads.Load(), d.bucket.sent.Load()
@@ -124,7 +150,7 @@ func (d *downloads) measure(name string, read func(*downloads) (int, error)) (er
 		return errors.Join(fmt.Errorf("%d of %d messages", n, d.messages), err)
 	}
 	seconds := time.Since(began).Seconds()
-	_, peak, err := procfs.Memory(s.Pid())
+	_, peak, err := procfs.Memory(d.server.Pid())
 	_, size := d.bucket.files()
 	figures := map[string]float64{
 		downloaded: float64(d.bucket.sent.Load()-sent) / float64(size), replaySeconds: seconds,
@@ -134,8 +160,13 @@ func (d *downloads) measure(name string, read func(*downloads) (int, error)) (er
 	if d.lineMbit > 0 {
 		figures[lineShare] = float64(size) * 8e-6 / seconds / d.lineMbit
 	}
+	d.printRow(name, shownWithPartitions, figures)
+	return err
+}
+
+func (d *downloads) printRow(name string, shown []string, figures map[string]float64) {
 	fmt.Fprint(d.out, "| ", name)
-	for _, figure := range shownWithPartitions {
+	for _, figure := range shown {
 		text := ""
 		if value, measured := figures[figure]; measured {
 			d.facts.Add(fact(figure, name), value)
@@ -144,7 +175,6 @@ func (d *downloads) measure(name string, read func(*downloads) (int, error)) (er
 		fmt.Fprint(d.out, " | ", text)
 	}
 	fmt.Fprintln(d.out, " |")
-	return err
 }
 
 // call has no time limit, and repeats a request that gets 503.

@@ -17,6 +17,9 @@
 // With -partitions it replays one evicted topic of so many partitions in three ways, each on a server that has just
 // started: as an export, as a group, and as a SQL query. With -line, all downloads share a line of that rate. The
 // values are random text, which compresses to three quarters.
+//
+// With -queries as well, the values are web events with keys and a header. It then measures what SQL statements
+// download that need only a part of them.
 package main
 
 import (
@@ -54,6 +57,7 @@ type config struct {
 
 	partitions, files int
 	lineMbit          float64
+	queries           bool
 
 	out   io.Writer
 	facts result.Facts
@@ -86,6 +90,7 @@ func run(args []string, out io.Writer) (err error) {
 	f.IntVar(&c.partitions, "partitions", 0, "measure what replays of a topic of so many partitions download")
 	f.Float64Var(&c.lineMbit, "line", 0, "with -partitions, Mbit/s from the store; 0: no limit")
 	f.IntVar(&c.files, "files", 1, "with -partitions, in how many uploads of all partitions the history is evicted")
+	f.BoolVar(&c.queries, "queries", false, "with -partitions, measure SQL statements, and not replays")
 	flags := f.String("args", "", "flags for the servers")
 	file := f.String("json", "", "`file` for the figures")
 	if err := f.Parse(args); err != nil {
@@ -94,6 +99,9 @@ func run(args []string, out io.Writer) (err error) {
 	c.flags = strings.Fields(*flags)
 	if f.NArg() > 0 || c.rounds < 1 || c.turn <= 0 || c.rateMB <= 0 || c.batch < 1 || c.batch > batchMax {
 		return fmt.Errorf("it takes only flags; rounds, turn and rate are positive, and batch is 1 to %d", batchMax)
+	}
+	if c.queries && c.partitions < 1 {
+		return errors.New("-queries needs -partitions")
 	}
 	readsBack := c.reads || c.partitions > 0
 	if readsBack && (c.store != "directory" || c.profiles != "" || c.historyMB <= 0 || c.files < 1) {
