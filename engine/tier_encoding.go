@@ -91,7 +91,18 @@ func (f *TierFile) appendTo(b []byte) []byte {
 // ReadTierFile decodes a record of a ManifestStream. The result shares no memory with it.
 func ReadTierFile(m *record.Record) (*TierFile, error) {
 	f, _, err := readTierEntry(m.Value)
+	if err == nil {
+		f.OldestMs, _ = binary.Uvarint(m.Key)
+	}
 	return f, err
+}
+
+// entryKey is the key of the file's record. Earlier releases ignore that, whereas they refuse a longer value.
+func (f *TierFile) entryKey() []byte {
+	if f.OldestMs == 0 {
+		return nil
+	}
+	return binary.AppendUvarint(nil, f.OldestMs)
 }
 
 // entryIn is the value of the file's record. The folder lets a repair find the file when all heads are lost.

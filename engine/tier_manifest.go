@@ -57,6 +57,9 @@ type TierFile struct {
 	Bytes, Messages uint64
 	StoredMs        uint64     // the latest frame time in it
 	Parts           []TierPart // one for every partition, so that a binary search finds an offset or a time
+
+	// OldestMs is the lowest timestamp in it, or 0 if that is not known. A pending entry does not keep it.
+	OldestMs uint64
 }
 
 // Part is empty if f is nil, or older than the partition.
@@ -187,7 +190,7 @@ func (c *Catalogue) PutManifest(
 	if err := c.admitManifest(topic, old, next, file); err != nil {
 		return nil, nil, err
 	}
-	var body, entry []byte
+	var body, entry, key []byte
 	if next != nil {
 		body = next.appendTo(nil)
 		d := codec.NewReader(body)
@@ -197,17 +200,17 @@ func (c *Catalogue) PutManifest(
 		}
 	}
 	if file != nil {
-		entry = file.entryIn(next.Folder)
+		entry, key = file.entryIn(next.Folder), file.entryKey()
 		if _, err := ReadTierFile(&record.Record{Value: entry}); err != nil {
 			return nil, nil, fmt.Errorf("%w: the entry is inconsistent, or exceeds a limit", ErrBadManifest)
 		}
 	}
-	b, err := open(len(body) + len(entry) + manifestOverheadBytes)
+	b, err := open(len(body) + len(key) + len(entry) + manifestOverheadBytes)
 	if err != nil {
 		return nil, nil, err
 	}
 	if file != nil { // It has no time, which a new leader would take for a message's.
-		b.AppendRecord(ManifestStream(topic), file.Number, &record.Record{Value: entry})
+		b.AppendRecord(ManifestStream(topic), file.Number, &record.Record{HasKey: key != nil, Key: key, Value: entry})
 	}
 	b.AppendCommand(record.SectionManifest, record.Stream{}, uint64(topic), body)
 	c.engine.tiers.pending = pendingTier{batch: b, head: next}

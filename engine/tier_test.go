@@ -61,7 +61,7 @@ func pendUpTo(end uint64) func(*Manifest) {
 		if len(m.Ends) > 0 {
 			part.First = m.Ends[0].Offset
 		}
-		m.Pending = &TierFile{m.Next, fmt.Sprint("file-", m.Next), 300, end - part.First, 9, []TierPart{part}}
+		m.Pending = &TierFile{m.Next, fmt.Sprint("file-", m.Next), 300, end - part.First, 9, []TierPart{part}, 0}
 	}
 }
 
@@ -261,14 +261,14 @@ func TestTheLargestHeadFitsItsLimit(t *testing.T) {
 	const most = math.MaxUint64
 	text, offsets := strings.Repeat("n", tierTextBytesMax), slices.Repeat([]uint64{most}, TopicPartitionsMax)
 	end := TierEnd{Mark{most, most}, most}
-	f := &TierFile{most, text, most, most, most, slices.Repeat([]TierPart{{most, most, end}}, TopicPartitionsMax)}
+	f := &TierFile{most, text, most, most, most, slices.Repeat([]TierPart{{most, most, end}}, TopicPartitionsMax), 0}
 	m := Manifest{
 		1, text[:NameBytesMax], text, text, most, most, slices.Repeat([]TierEnd{end}, TopicPartitionsMax), f,
 		most, most, most, slices.Repeat([]TierNote{{most, offsets}}, TierNotesMax), offsets, offsets,
 		most, slices.Repeat([]Mark{end.Mark}, TopicPartitionsMax), most, true,
 	}
-	body := m.appendTo(nil)
-	if size := len(body) + len(f.entryIn(text)) + manifestOverheadBytes; size > ManifestBytesMax {
+	body, key := m.appendTo(nil), (&TierFile{OldestMs: most}).entryKey()
+	if size := len(body) + len(key) + len(f.entryIn(text)) + manifestOverheadBytes; size > ManifestBytesMax {
 		t.Errorf("it takes %d bytes, not at most %d", size, ManifestBytesMax)
 	}
 	if got, err := readManifestCommand(&record.Section{Base: 1, Body: body}); !reflect.DeepEqual(got, &m) {

@@ -29,6 +29,7 @@ type encoder struct {
 
 	messages, plainBytes uint64
 	storedMs             uint64 // the latest time of a frame
+	oldestMs             uint64 // the lowest timestamp
 }
 
 // newEncoder is for a file of at most about so many bytes.
@@ -48,6 +49,9 @@ func (e *encoder) add(partition int, offset, end uint64) (next, newestMs uint64,
 		}
 		for range 1 + m.Size()/stepBytes {
 			e.pace.Step()
+		}
+		if e.messages == 0 || m.TimeMs < e.oldestMs {
+			e.oldestMs = m.TimeMs
 		}
 		e.messages++
 		e.plainBytes += uint64(m.Size())
@@ -108,7 +112,7 @@ func (r *runner) encodeNext(m *engine.Manifest, p plan) (*engine.TierFile, []byt
 	}
 	data, err := e.writer.Close()
 	f.Bytes, f.Messages = uint64(len(data)), e.messages
-	f.StoredMs = e.storedMs
+	f.StoredMs, f.OldestMs = e.storedMs, e.oldestMs
 	return f, data, err
 }
 

@@ -103,7 +103,7 @@ func (r *runner) uploadNext(t *topic, m *engine.Manifest, p plan) (*engine.Manif
 	case err != nil:
 		return m, err
 	}
-	return r.logUploaded(t, m, file.Bytes, file.Messages)
+	return r.logUploaded(t, m, *file, file.Bytes, file.Messages)
 }
 
 // finishPending completes an upload whose outcome is not known. It does so even if tiering is off, or the topic is
@@ -117,15 +117,17 @@ func (r *runner) finishPending(t *topic, m *engine.Manifest) error {
 	}
 	found, err := r.ensureStored(m, m.Pending)
 	if err == nil {
-		_, err = r.logUploaded(t, m, found.bytes, found.messages)
+		_, err = r.logUploaded(t, m, *m.Pending, found.bytes, found.messages)
 	}
 	return err
 }
 
 // logUploaded turns the pending entry into one of the manifest. The file may have fewer messages than were meant for
 // it, if some were deleted before it was written.
-func (r *runner) logUploaded(t *topic, m *engine.Manifest, bytes, messages uint64) (*engine.Manifest, error) {
-	file, next := *m.Pending, *m
+func (r *runner) logUploaded(
+	t *topic, m *engine.Manifest, file engine.TierFile, bytes, messages uint64,
+) (*engine.Manifest, error) {
+	next := *m
 	next.Skipped += file.Messages - min(messages, file.Messages)
 	file.Bytes, file.Messages = bytes, messages
 	next.Pending = nil
