@@ -107,7 +107,7 @@ func New(o Options) *Broker {
 		Now: b.clock.now, Stamp: b.clock.stamp, VisibleBeforeMs: b.visibleBeforeMs, Produced: b.producedMessages,
 		Memory: o.Memory, StateMemory: eval.NewStateMemory(o.PipelineBytes), KeepCompressed: KeepCompressed,
 		BufferMemory: eval.NewStateMemory(int64(o.Memory.Share(pipelineBuffersBytesMax))),
-		Cached:       b.cached, Patiently: Patiently, Chains: &eval.Chains{Wake: b.wakePipeline},
+		Cached:       b.cached, Patiently: Patiently, Needing: needing, Chains: &eval.Chains{Wake: b.wakePipeline},
 		QueryMemory:   eval.NewQueryMemory(o.QueryBytes),
 		MayReadSchema: b.creatorMayReadSchema,
 		Upgraded:      func() bool { return b.Require(raftlog.VersionDeadlines) == nil },

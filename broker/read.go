@@ -267,6 +267,9 @@ func (r topicReader) ReadSince(
 	if p == nil {
 		nowMs, leadMs := r.clock.nowAndLead()
 		q := tierRead{stream: s, at: offset, end: end, block: true, search: true, sinceMs: sinceMs, manner: r.manner}
+		if leadMs > clockBackMsMax { // misdated needs the times of frames
+			q.manner.Need.Omit = record.OmitNothing
+		}
 		return r.search(q, func(sec record.Section) bool {
 			return misdated(&sec, sinceMs, nowMs-leadMs, leadMs) || visit(sec)
 		})

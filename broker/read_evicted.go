@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 
+	"ayder/broker/eval"
 	"ayder/internal/record"
 )
 
@@ -29,6 +30,15 @@ func Patiently(r Reader, patient func() bool) Reader {
 func Peeking(r Reader) Reader {
 	if topics, ok := r.(topicReader); ok {
 		topics.manner.Peeks = true
+		return topics
+	}
+	return r
+}
+
+// needing implements eval.Env.Needing.
+func needing(r Reader, n eval.Need) Reader {
+	if topics, ok := r.(topicReader); ok {
+		topics.manner.Need = n
 		return topics
 	}
 	return r

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"ayder/aof"
+	"ayder/broker/eval"
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
@@ -33,6 +34,7 @@ type RemoteRead struct {
 	Stream      record.Stream
 	Offset, End uint64
 	SinceMs     uint64            // older messages may be skipped
+	UntilMs     uint64            // unless it is 0, so may those from this time on; an empty section then says where the read goes on
 	Aside       func(wait func()) // runs every wait
 	RemoteManner
 }
@@ -41,6 +43,7 @@ type RemoteRead struct {
 type RemoteManner struct {
 	Patient func() bool // see Patiently; may be nil
 	Peeks   bool        // see Peeking
+	Need    eval.Need
 }
 
 // ErrNoTierStore is the error of reading evicted messages on a node that has no store.
@@ -144,6 +147,9 @@ func (t *tierReader) readRemote(end uint64) error {
 	}
 	q := RemoteRead{
 		Stream: t.stream, Offset: t.at, End: end, SinceMs: t.sinceMs, Aside: t.aside, RemoteManner: t.manner,
+	}
+	if t.search && t.sinceMs < q.Need.UntilMs {
+		q.UntilMs = q.Need.UntilMs
 	}
 	if err := t.remote.Read(q, t.pass); err != nil || t.stopped {
 		return err

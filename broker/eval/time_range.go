@@ -127,6 +127,9 @@ func (s *scan) seek(at *extent, sinceMs uint64, wanted func(offset, timeMs, stor
 				}
 			}
 			left--
+			if IsGap(&sec) { // finding that out may have taken a request to the tier store
+				left = 0
+			}
 			return left > 0
 		})
 		if err != nil && s.engine.TopicByID(at.stream.Topic) == nil {

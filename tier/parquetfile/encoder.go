@@ -11,6 +11,7 @@ import (
 	"github.com/parquet-go/parquet-go/encoding/thrift"
 	"github.com/parquet-go/parquet-go/format"
 
+	"ayder/internal/jsonscan"
 	"ayder/internal/record"
 )
 
@@ -22,6 +23,11 @@ type encoder struct {
 	rows      rowWriter
 	openBytes int // of the messages in the open pages
 	chunks    [columnCount]chunk
+
+	prefixes   map[int]prefixes // of the finished row groups
+	counts     prefixCounts
+	json       jsonscan.Scanner
+	columnEnds [columnCount]int // in the last row group
 
 	// groups is the footer's list of the finished row groups, encoded. As structs they would be ten times the size.
 	groups bytes.Buffer
@@ -52,9 +58,10 @@ type chunkTotals struct {
 func takeEncoder() *encoder {
 	if e, ok := encoders.Get().(*encoder); ok {
 		e.groups.Reset()
+		clear(e.prefixes)
 		return e
 	}
-	e := &encoder{}
+	e := &encoder{prefixes: map[int]prefixes{}}
 	// Text without repeats, such as hexadecimal or base64, shrinks only by the coding of its letters.
 	e.zstd, _ = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(pageBytes),
 		zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithAllLitEntropyCompression(true),
@@ -81,6 +88,7 @@ func (e *encoder) marshal(v any) []byte {
 
 func (e *encoder) add(partition uint32, offset, frameMs uint64, m *record.Record) {
 	e.rows.add(partition, offset, frameMs, m)
+	e.count(m)
 	e.openBytes += m.Size()
 	if e.openBytes >= pageBytes {
 		e.endPages()
@@ -175,6 +183,7 @@ func (e *encoder) appendGroup(file []byte, rows int64, ordinal int) []byte {
 		g.TotalByteSize += c.plainBytes
 		g.TotalCompressedSize += meta.TotalCompressedSize
 		file = append(append(file, c.twin...), c.pages...)
+		e.columnEnds[i] = len(file) - int(g.FileOffset)
 		c.pages, c.twin = c.pages[:0], c.twin[:0]
 		c.chunkTotals = chunkTotals{}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 )
 
-// TailBytes is how much of a file's end ReadFooter needs for up to about 80 row groups.
+// TailBytes is how much of a file's end ReadFooter needs for up to about 75 row groups.
 const TailBytes = 64 << 10
 
 const (
@@ -24,9 +24,10 @@ const (
 
 // The keys of the footer's metadata.
 const (
-	keyVersion = "ayder.version"
-	keyName    = "ayder.name"
-	keyGroups  = "ayder.groups"
+	keyVersion  = "ayder.version"
+	keyName     = "ayder.name"
+	keyGroups   = "ayder.groups"
+	keyPrefixes = "ayder.prefixes"
 )
 
 // Group describes a row group: consecutive offsets of one partition.
@@ -61,11 +62,14 @@ func (e *indexEntry) group(start int64) Group {
 type Footer struct {
 	Name   string
 	Groups []Group // in the order of the file
+
+	prefixes map[int]prefixes // of some of them
 }
 
 // MemoryBytes is what a cache pays for keeping f.
 func (f *Footer) MemoryBytes() int {
-	return int(unsafe.Sizeof(*f)) + len(f.Name) + cap(f.Groups)*int(unsafe.Sizeof(Group{}))
+	groups := cap(f.Groups)*int(unsafe.Sizeof(Group{})) + len(f.prefixes)*prefixesBytes
+	return int(unsafe.Sizeof(*f)) + len(f.Name) + groups
 }
 
 // ShortTailError asks for more of the end of a file.
@@ -103,7 +107,14 @@ func ReadFooter(name string, tail []byte, fileSize int64) (*Footer, error) {
 	case metadata[keyName] != name:
 		return nil, damaged(name, "it was written as %.300q", metadata[keyName])
 	}
-	return parseIndex(name, metadata[keyGroups], fileSize-int64(len(encoded)+trailerBytes))
+	f, err := parseIndex(name, metadata[keyGroups], fileSize-int64(len(encoded)+trailerBytes))
+	if err != nil {
+		return nil, err
+	}
+	if err := f.parsePrefixes(metadata[keyPrefixes]); err != nil {
+		return nil, err
+	}
+	return f, nil
 }
 
 func verifiedFooter(name string, tail []byte, fileSize int64) ([]byte, error) {
@@ -185,6 +196,10 @@ func (e *encoder) footer(name string, groups []Group) []byte {
 	index, _ := json.Marshal(entries) // numbers always encode
 	meta.Metadata = []format.KeyValue{
 		{Key: keyVersion, Value: version}, {Key: keyName, Value: name}, {Key: keyGroups, Value: string(index)},
+	}
+	if len(e.prefixes) > 0 {
+		text, _ := json.Marshal(e.prefixes)
+		meta.Metadata = append(meta.Metadata, format.KeyValue{Key: keyPrefixes, Value: string(text)})
 	}
 	return e.marshal(&meta)
 }

@@ -49,8 +49,9 @@ func (f *Footer) Sections(group int, data []byte, topic uint32) ([]record.Sectio
 
 // Decoding is how Decode works.
 type Decoding struct {
-	SectionBytes int    // a section also ends once it has so many
-	Step         func() // is called between small pieces of work
+	SectionBytes int         // a section also ends once it has so many
+	Step         func()      // is called between small pieces of work
+	Omit         record.Omit // the bytes are those of the row group's Prefix for this
 }
 
 // stepBytes of a large message count as a step.
@@ -58,27 +59,29 @@ const stepBytes = 1 << 10
 
 // Decode is Sections for background work.
 func (f *Footer) Decode(group int, data []byte, topic uint32, how Decoding) ([]record.Section, error) {
-	if err := f.Verify(group, data); err != nil {
+	g := f.Prefix(group, how.Omit)
+	if err := f.verify(&g.Group, data); err != nil {
 		return nil, err
 	}
 	d := takeDecoder()
 	defer d.release()
-	if err := d.decode(&f.Groups[group], data, topic, how); err != nil {
-		return nil, f.damagedGroup(group, err.Error())
+	if err := d.decode(&g, data, topic, how); err != nil {
+		return nil, f.damagedGroup(&g.Group, err.Error())
 	}
 	return slices.Clone(d.sections), nil
 }
 
 // Verify checks a row group without decoding it.
-func (f *Footer) Verify(group int, data []byte) error {
-	if g := &f.Groups[group]; int64(len(data)) != g.Size || checksum(data) != g.checksum {
-		return f.damagedGroup(group, "the checksum is wrong")
+func (f *Footer) Verify(group int, data []byte) error { return f.verify(&f.Groups[group], data) }
+
+func (f *Footer) verify(g *Group, data []byte) error {
+	if int64(len(data)) != g.Size || checksum(data) != g.checksum {
+		return f.damagedGroup(g, "the checksum is wrong")
 	}
 	return nil
 }
 
-func (f *Footer) damagedGroup(group int, why string) error {
-	g := &f.Groups[group]
+func (f *Footer) damagedGroup(g *Group, why string) error {
 	return damaged(f.Name, "partition %d, offsets %d to %d: %s", g.Partition, g.First, g.Next-1, why)
 }
 
@@ -87,6 +90,7 @@ var decoders sync.Pool
 // decoder reads a row group.
 type decoder struct {
 	packed   []packedPage // column after column
+	columns  int          // that the bytes at hand have
 	plain    [columnCount][]byte
 	pages    [columnCount]page
 	rows     rowReader
@@ -125,14 +129,15 @@ func (d *decoder) release() {
 	decoders.Put(d)
 }
 
-func (d *decoder) decode(g *Group, data []byte, topic uint32, how Decoding) error {
+func (d *decoder) decode(g *Prefix, data []byte, topic uint32, how Decoding) error {
+	d.columns, d.rows.omit = prefixColumns[g.Omits], g.Omits
 	if err := d.split(data); err != nil {
 		return err
 	}
 	body := make([]byte, 0, g.PlainBytes)
 	stream, offset := record.Stream{Topic: topic, Partition: g.Partition}, g.First
 	var m record.Record
-	for i := range len(d.packed) / columnCount {
+	for i := range len(d.packed) / d.columns {
 		rows, err := d.loadPages(i)
 		if err != nil {
 			return err
@@ -154,7 +159,7 @@ func (d *decoder) decode(g *Group, data []byte, topic uint32, how Decoding) erro
 			body = appendRecord(body, &d.sections[len(d.sections)-1], &m)
 			offset++
 		}
-		if slices.ContainsFunc(d.rows.cursors[:], func(c cursor) bool { return c.short }) {
+		if slices.ContainsFunc(d.rows.cursors[:d.columns], func(c cursor) bool { return c.short }) {
 			return errShortPage
 		}
 	}
@@ -201,7 +206,7 @@ func (d *decoder) split(data []byte) error {
 		p.data, data = data[:size], data[size:]
 		d.packed = append(d.packed, p)
 	}
-	if len(d.packed)%columnCount != 0 {
+	if len(d.packed)%d.columns != 0 {
 		return errLayout
 	}
 	return nil
@@ -210,8 +215,8 @@ func (d *decoder) split(data []byte) error {
 // loadPages points the cursors at the n-th page of their columns. It leaves out the partition and the offset, which the
 // footer has.
 func (d *decoder) loadPages(n int) (rows int, err error) {
-	perColumn := len(d.packed) / columnCount
-	for i := colTimestamp; i < columnCount; i++ {
+	perColumn := len(d.packed) / d.columns
+	for i := colTimestamp; i < d.columns; i++ {
 		p := &d.packed[i*perColumn+n]
 		const slack = 64 // the decompressor is faster if it may write past the end
 		if d.plain[i], err = d.zstd.DecodeAll(p.data, slices.Grow(d.plain[i][:0], p.plainBytes+slack)); err != nil {

@@ -88,16 +88,26 @@ func (w *rowWriter) addHeaders(encoded []byte) (fit bool) {
 type rowReader struct {
 	cursors [columnCount]cursor
 	headers []byte
+	omit    record.Omit
 }
 
-// read is the inverse of rowWriter.add. m is valid until the next call.
+// read is the inverse of rowWriter.add. m is valid until the next call. It leaves the omitted parts of m as they are.
 func (r *rowReader) read(m *record.Record) (frameMs uint64, ok bool) {
 	c := &r.cursors
 	var hasValue bool
 	m.TimeMs = c[colTimestamp].number()
-	m.Key, m.HasKey = c[colKey].bytes()
+	if r.omit < record.OmitKeys {
+		m.Key, m.HasKey = c[colKey].bytes()
+	}
+	if r.omit >= record.OmitValues {
+		m.Value = omittedValue
+		return 0, true
+	}
 	m.Value, hasValue = c[colValue].bytes()
 	m.Null = !hasValue
+	if r.omit == record.OmitHeaders {
+		return 0, true
+	}
 	m.Headers = r.readHeaders()
 	frameMs = c[colStoredAt].number()
 	m.Idem, m.HasIdem = c[colIdem].bytes()

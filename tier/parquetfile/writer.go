@@ -86,6 +86,7 @@ func (w *Writer) endGroup() {
 	w.file = w.encoder.appendGroup(w.file, int64(g.Next-g.First), len(w.groups))
 	g.Start, g.Size = int64(start), int64(len(w.file)-start)
 	g.checksum = checksum(w.file[start:])
+	w.encoder.notePrefixes(len(w.groups), w.file[start:], int(g.Next-g.First))
 	w.groups = append(w.groups, *g)
 	*g = Group{}
 }

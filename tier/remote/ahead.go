@@ -21,8 +21,8 @@ type run struct {
 	at           position // behind its row group
 	file         uint64   // the number of that one's
 	bytes, files int      // that it has read before it
-	groupBytes   int      // of its row group, from where it has entered
-	leftBytes    int      // of those, from where it is
+	groupBytes   int      // of its row group, from where it has entered; these two count omitted columns too
+	leftBytes    int      // that the rest of its row group takes in memory
 	messageBytes int      // on average, there
 	guessedTo    uint64   // the offset behind the last row group that was fetched for it
 	usedAt       time.Time
@@ -31,23 +31,22 @@ type run struct {
 	places   []place // the next files; their footers are requested
 }
 
-// enter notes that a read has come to an offset of a row group, and fetches ahead if it has come a long way.
-func (r *Reader) enter(g *group, offset uint64, peeks bool) {
+// enter notes that a read has come to a position in a row group, and fetches ahead if it has come a long way.
+func (r *Reader) enter(g *group, from position, peeks bool) {
+	offset, to := from.offset, from.at(g.next)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	g.wanted, g.run = true, nil
 	g.entered = offset
-	from, to := position{g.partition, offset}, position{g.partition, g.next}
 	u := r.runs[from]
 	if u != nil {
 		delete(r.runs, from)
 		u.bytes += u.groupBytes
-		last := r.find(position{g.partition, offset - 1})
+		last := r.find(from.at(offset - 1))
 		if last != nil && last != g && last.in == &r.open && !peeks {
 			last.moveTo(&r.spent)
 		}
 	}
-	floor := r.engine.LocalFloor(g.stream)
 	if other := r.runs[to]; other != nil && (u == nil || other.bytes >= u.bytes) {
 		other.usedAt, other.leftBytes = r.now(), other.messageBytes*int(g.next-offset)
 		if other.guessedTo <= g.next && r.find(to) == nil { // its share may have room for the next row group by now
@@ -55,7 +54,7 @@ func (r *Reader) enter(g *group, offset uint64, peeks bool) {
 		}
 		return
 	}
-	if g.next >= floor {
+	if !r.goesOn(to) {
 		return
 	}
 	if u == nil {
@@ -67,11 +66,16 @@ func (r *Reader) enter(g *group, offset uint64, peeks bool) {
 	u.at, u.file = to, g.file
 	u.usedAt = r.now()
 	u.messageBytes = max(g.bytes/int(g.next-g.first), 1)
-	u.groupBytes = u.messageBytes * int(g.next-offset)
-	u.leftBytes = u.groupBytes
+	u.leftBytes = u.messageBytes * int(g.next-offset)
+	u.groupBytes = u.leftBytes + g.omitted/int(g.next-g.first)*int(g.next-offset)
 	r.runs[to] = u
 	r.sweepLater()
 	r.goAhead(u)
+}
+
+// goesOn reports whether a reader may need the store at a position.
+func (r *Reader) goesOn(to position) bool {
+	return to.need.Reaches(to.offset) && to.offset < r.engine.LocalFloor(to.stream)
 }
 
 func (r *Reader) goAhead(u *run) {
@@ -109,7 +113,7 @@ func (r *Reader) frontierOf(u *run, lowest uint64) (next frontier, found bool) {
 	next.files = min(aheadFactor*u.files, aheadFilesMax)
 	file := u.file
 	for _, g := range r.from(u.at) {
-		if g.first > next.offset {
+		if g.first > next.offset || !g.serves(u.at) {
 			break
 		}
 		next.offset, next.bytes = g.next, next.bytes-g.bytes
@@ -118,7 +122,7 @@ func (r *Reader) frontierOf(u *run, lowest uint64) (next frontier, found bool) {
 		}
 	}
 	worthIt := window > 0 && next.bytes >= min(batchBytes, window/4) && next.files > 0
-	return next, worthIt && next.offset >= lowest && next.offset < r.engine.LocalFloor(u.at.stream)
+	return next, worthIt && next.offset >= lowest && r.goesOn(next.position)
 }
 
 func (r *Reader) fetchAhead(u *run) {
@@ -146,13 +150,13 @@ func (r *Reader) fetchAhead(u *run) {
 			continue
 		}
 		i := f.groupOf(next.position)
-		if i < 0 {
+		if i < 0 || !f.isNeeded(i, next.need) {
 			return
 		}
-		if bytes := roomFor(&f.footer.Groups[i]); bytes > next.bytes || !r.roomAhead(bytes) {
+		if bytes := f.roomFor(i, next.need); bytes > next.bytes || !r.roomAhead(bytes) {
 			return
 		}
-		lowest = r.load(f, places[0], i, places[0].next, min(batchBytes, next.bytes), u)
+		lowest = r.load(f, places[0], i, next.position, places[0].next, min(batchBytes, next.bytes), u)
 		u.guessedTo = lowest
 	}
 }
@@ -170,15 +174,43 @@ func (r *Reader) placesAhead(next frontier, known []place) []place {
 			last := known[len(known)-1]
 			at.offset, hint = last.next, last.number+1
 		}
-		if (len(known) > 1 && at.offset > reach) || at.offset >= r.engine.LocalFloor(at.stream) || r.store.busy() {
+		if (len(known) > 1 && at.offset > reach) || !r.goesOn(at) || r.store.busy() {
 			break
 		}
-		p, _, err := r.entries.locate(at, 0, hint)
-		if err != nil {
+		p, found := r.placeAhead(at, hint)
+		if !found {
 			break
 		}
 		r.openFile(p, false)
 		known = append(known, p)
 	}
 	return known
+}
+
+// placeAhead finds the file of a position, unless that is too late for its reader.
+func (r *Reader) placeAhead(at position, hint uint64) (_ place, found bool) {
+	p, skipTo, err := r.entries.locate(&miss{position: at, end: at.offset + 1, untilMs: at.need.UntilMs}, hint)
+	return p, err == nil && skipTo == 0
+}
+
+// openLaterFiles requests the footers behind a file that ends after a read's times. The read has to look at all of
+// them whose entries lack the oldest time, and would otherwise wait for one after the other.
+func (r *Reader) openLaterFiles(m *miss, p place) {
+	for i := range aheadFilesMax {
+		if p.next >= m.end || r.store.busy() {
+			return
+		}
+		next, found := r.placeAhead(m.at(p.next), p.number+1)
+		if !found || (i == 0 && r.isOpen(next)) {
+			return
+		}
+		r.openFile(next, false)
+		p = next
+	}
+}
+
+func (r *Reader) isOpen(p place) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.files[p.path()] != nil
 }

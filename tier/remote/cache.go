@@ -61,6 +61,8 @@ type group struct {
 	partition
 	first, next uint64
 	newestMs    uint64
+	omits       record.Omit
+	omitted     int    // the bytes that its messages lack for that
 	file        uint64 // its number
 	footer      uint64 // the serial of the one by which it is loaded
 	bytes       int
@@ -113,18 +115,22 @@ func (c *cache) from(at position) []*group {
 	return all[sort.Search(len(all), func(i int) bool { return all[i].next > at.offset }):]
 }
 
-// find returns the row group that has an offset, or nil. It may still be loading.
+// find returns the row group that has an offset and the parts that are needed, or nil. It may still be loading.
 func (c *cache) find(at position) *group {
-	if later := c.from(at); len(later) > 0 && later[0].first <= at.offset {
+	if later := c.from(at); len(later) > 0 && later[0].first <= at.offset && later[0].serves(at) {
 		return later[0]
 	}
 	return nil
 }
 
-// add enters a row group that has its room. It replaces those that it overlaps: a piece, the whole of a piece, or
-// another encoding.
+func (g *group) serves(at position) bool { return g.omits <= at.need.Omit }
+
+func (g *group) start() position { return position{partition: g.partition, offset: g.first} }
+
+// add enters a row group that has its room. It replaces those that it overlaps: a piece, the whole of a piece, one with
+// fewer columns, or another encoding.
 func (r *Reader) add(g *group) {
-	at := position{g.partition, g.first}
+	at := g.start()
 	for later := r.from(at); len(later) > 0 && later[0].first < g.next; later = r.from(at) {
 		r.drop(later[0])
 	}
@@ -141,7 +147,7 @@ func (r *Reader) drop(g *group) {
 	g.dropped = true
 	g.moveTo(nil)
 	all := r.groups[g.partition]
-	i := len(all) - len(r.from(position{g.partition, g.first}))
+	i := len(all) - len(r.from(g.start()))
 	r.groups[g.partition] = slices.Delete(all, i, i+1)
 	if len(all) == 1 {
 		delete(r.groups, g.partition)

@@ -28,17 +28,17 @@ type place struct {
 
 func (p place) path() string { return p.folder + "/" + p.name }
 
-// oldFilesMax is how many files one call of locate skips one by one.
-const oldFilesMax = 1024
+// skippedFilesMax is how many files one call of locate skips one by one.
+const skippedFilesMax = 1024
 
-// locate returns the file that has an offset, or else a higher offset below which all messages are older than sinceMs,
-// or deleted. hint is the number of a file that is known not to be later, plus one; zero if there is none.
-func (es *entries) locate(at position, sinceMs, hint uint64) (p place, skipTo uint64, _ error) {
+// locate returns the file that has a miss, or else a higher offset below which all messages are outside its times, or
+// deleted. hint is the number of a file that is known not to be later, plus one; zero if there is none.
+func (es *entries) locate(at *miss, hint uint64) (p place, skipTo uint64, _ error) {
 	n, offset := int(at.stream.Partition), at.offset
-	for range oldFilesMax {
+	for i := 0; i < skippedFilesMax && offset < at.end; i++ {
 		before, f, err := es.search(at.stream.Topic, hint, func(f *engine.TierFile) bool {
 			end := f.Part(n).End
-			return end.Offset > offset && end.NewestMs >= sinceMs
+			return end.Offset > offset && end.NewestMs >= at.sinceMs
 		})
 		if err != nil {
 			return p, 0, err
@@ -46,7 +46,7 @@ func (es *entries) locate(at position, sinceMs, hint uint64) (p place, skipTo ui
 		offset = max(offset, before.Part(n).End.Offset)
 		found := f.Part(n)
 		listed := f != nil && found.First <= offset
-		if listed && found.NewestMs < sinceMs { // an earlier file has a message from the future
+		if listed && at.skips(f.OldestMs, found.NewestMs) { // too late, or an earlier file has a message from the future
 			offset, hint = found.End.Offset, f.Number+1
 			continue
 		}

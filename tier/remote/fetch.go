@@ -28,8 +28,13 @@ var errLacking = errors.New("it does not have these messages")
 // miss is an offset that is not in memory.
 type miss struct {
 	position
-	end, sinceMs uint64 // of its read
-	prefetch     bool
+	end, sinceMs, untilMs uint64 // of its read
+	prefetch              bool
+}
+
+// skips reports whether the read may pass over messages whose timestamps have these bounds.
+func (m *miss) skips(oldestMs, newestMs uint64) bool {
+	return !eval.Need{FromMs: m.sinceMs, UntilMs: m.untilMs}.Overlaps(oldestMs, newestMs)
 }
 
 // fetch returns the pinned row group of a miss, or else an offset below which no message is for it. ctx ends
@@ -41,7 +46,7 @@ func (r *Reader) fetch(ctx context.Context, m *miss) (g *group, skipTo uint64, e
 		hint = u.file + 1
 	}
 	r.mu.Unlock()
-	p, skipTo, err := r.entries.locate(m.position, m.sinceMs, hint)
+	p, skipTo, err := r.entries.locate(m, hint)
 	if err != nil || skipTo > 0 {
 		return nil, skipTo, err
 	}
@@ -124,7 +129,10 @@ func (r *Reader) fetchFrom(ctx context.Context, m *miss, p place) (g *group, ski
 		r.dropFile(f)
 		return nil, f.firstAfter(m.position, p.next), errLacking
 	}
-	if index := &f.footer.Groups[i]; index.NewestMs < m.sinceMs {
+	if index := &f.footer.Groups[i]; m.skips(index.OldestMs, index.NewestMs) {
+		if index.Next == p.next && index.NewestMs >= m.sinceMs {
+			r.openLaterFiles(m, p)
+		}
 		return nil, index.Next, nil
 	}
 	if g, err = r.joinOrLoad(ctx, m, f, p, i); err != nil {
@@ -162,8 +170,8 @@ func (r *Reader) joinOrLoad(ctx context.Context, m *miss, f *file, p place, i in
 	var queued *download
 	err = r.awaitRoom(ctx, func(waited time.Duration) bool {
 		missing := func() bool { return r.find(m.position) == nil }
-		if missing() && r.room(m, roomFor(&f.footer.Groups[i]), waited) && missing() {
-			r.load(f, p, i, m.end, r.batchFor(m), nil)
+		if missing() && r.room(m, f.roomFor(i, m.need), waited) && missing() {
+			r.load(f, p, i, m.position, m.end, r.batchFor(m), nil)
 			queued = r.find(m.position).download
 		}
 		return join()
@@ -200,8 +208,17 @@ func (f *file) firstAfter(at position, end uint64) uint64 {
 	return end
 }
 
-// roomFor is what a row group takes before or after it is decoded. Only a decoder holds both.
-func roomFor(g *parquetfile.Group) int { return overheadBytes + max(g.PlainBytes, int(g.Size)) }
+// roomFor is what row group i takes before or after it is decoded. Only a decoder holds both.
+func (f *file) roomFor(i int, need eval.Need) int {
+	g := f.footer.Prefix(i, need.Omit)
+	return overheadBytes + max(g.PlainBytes, int(g.Size))
+}
+
+// isNeeded reports whether row group i is worth a guess.
+func (f *file) isNeeded(i int, need eval.Need) bool {
+	g := &f.footer.Groups[i]
+	return need.Reaches(g.First) && need.Overlaps(g.OldestMs, g.NewestMs)
+}
 
 func (r *Reader) awaitFile(p place, wanted bool) (*file, error) {
 	f := r.openFile(p, wanted)
@@ -275,26 +292,30 @@ func (r *Reader) readFooter(f *file, tail answer) (err error) {
 	return err
 }
 
-// load begins to fetch row group i of a file, for which there is room. Those that follow it below end come along, up to
+// load begins to fetch row group i of a file, for which there is room. Those that adjoin it below end come along, up to
 // so many bytes in all. It is called under mu, and returns the offset behind the last.
-func (r *Reader) load(f *file, p place, i int, end uint64, bytes int, ahead *run) (next uint64) {
+func (r *Reader) load(f *file, p place, i int, at position, end uint64, bytes int, ahead *run) (next uint64) {
 	var batch []*group
-	for _, index := range f.footer.Groups[i:] {
+	start := f.footer.Groups[i].Start
+	stop := start
+	for n := i; n < len(f.footer.Groups); n++ {
+		index := f.footer.Prefix(n, at.need.Omit)
 		g := &group{
 			partition: p.partition, first: index.First, next: index.Next, newestMs: index.NewestMs, file: p.number,
-			footer: f.serial, bytes: roomFor(&index), loaded: make(chan struct{}), run: ahead,
+			footer: f.serial, bytes: f.roomFor(n, at.need), loaded: make(chan struct{}), run: ahead,
+			omits: index.Omits, omitted: f.footer.Groups[n].PlainBytes - index.PlainBytes,
 		}
 		bytes -= index.PlainBytes
 		follows := index.Partition == p.stream.Partition && g.first == next && next < end && bytes >= 0
-		if batch != nil && (!follows || r.find(position{p.partition, next}) != nil || !r.roomAhead(g.bytes)) {
+		follows = follows && index.Start == stop && f.isNeeded(n, at.need)
+		if batch != nil && (!follows || r.find(at.at(next)) != nil || !r.roomAhead(g.bytes)) {
 			break
 		}
 		g.pins++ // for its load
 		r.add(g)
 		batch, next = append(batch, g), g.next
+		stop += index.Size
 	}
-	first, last := &f.footer.Groups[i], &f.footer.Groups[i+len(batch)-1]
-	start, stop := first.Start, last.Start+last.Size
 	if f.whole != nil {
 		r.decode(f, i, batch, f.whole[start:stop])
 		return next
@@ -318,12 +339,12 @@ func (r *Reader) load(f *file, p place, i int, end uint64, bytes int, ahead *run
 
 // decode does not block.
 func (r *Reader) decode(f *file, first int, batch []*group, data []byte) {
-	index := f.footer.Groups[first:]
 	r.decoders.AddAnyway(func(*eval.Worker) {
 		var pace broker.Pacer
 		how := parquetfile.Decoding{SectionBytes: sectionBytesMax, Step: pace.Step}
 		for i, g := range batch {
-			size := min(int(index[i].Size), len(data)) // less if the file has become shorter
+			how.Omit = g.omits
+			size := min(int(f.footer.Prefix(first+i, g.omits).Size), len(data)) // less if the file has become shorter
 			sections, err := f.footer.Decode(first+i, data[:size], g.stream.Topic, how)
 			data, g.err = data[size:], err
 			r.endLoad(f, g, sections)

@@ -153,6 +153,8 @@ type history struct {
 
 	valueBytes, groupBytes int
 	timeOf                 func(offset uint64) uint64
+	dress                  func(*record.Record) // changes a message before it is written; may be nil
+	oldEntries             bool                 // they lack OldestMs
 
 	entries    [][]byte
 	entryReads atomic.Int64
@@ -213,11 +215,19 @@ func (h *history) value(partition int, offset uint64) []byte {
 	return noise()[(partition*7919+int(offset)*h.valueBytes)%(1<<20):][:h.valueBytes]
 }
 
+func (h *history) message(partition int, offset uint64) *record.Record {
+	m := &record.Record{TimeMs: h.timeOf(offset), Value: h.value(partition, offset)}
+	if h.dress != nil {
+		h.dress(m)
+	}
+	return m
+}
+
 func (h *history) encode(path string, parts []engine.TierPart) {
 	w := parquetfile.NewWriter(path, parquetfile.Limits{GroupBytes: h.groupBytes})
 	for p, part := range parts {
 		for at := part.First; at < part.End.Offset; at++ {
-			testkit.Must(h.t, w.Add(uint32(p), at, 1, &record.Record{TimeMs: h.timeOf(at), Value: h.value(p, at)}))
+			testkit.Must(h.t, w.Add(uint32(p), at, 1, h.message(p, at)))
 		}
 	}
 	data, err := w.Close()
@@ -242,6 +252,9 @@ func (h *history) list(count func(partition int) int) []engine.TierPart {
 			for range count(p) {
 				b.AppendRecord(stream(p), part.End.Offset, &record.Record{})
 				part.NewestMs = max(part.NewestMs, h.timeOf(part.End.Offset))
+				if ms := h.timeOf(part.End.Offset); !h.oldEntries && (f.OldestMs == 0 || ms < f.OldestMs) {
+					f.OldestMs = ms
+				}
 				part.End.Offset++
 			}
 			part.End.NewestMs = max(part.End.NewestMs, part.NewestMs)

@@ -159,7 +159,7 @@ func TestAReadGoesBeforePrefetches(t *testing.T) {
 		time.Sleep(time.Second)
 		n.mu.Lock()
 		last := partitions - 1
-		for last > 0 && n.find(position{partition{"t/x", stream(last)}, 0}) != nil {
+		for last > 0 && n.find(position{partition: partition{"t/x", stream(last)}}) != nil {
 			last--
 		}
 		n.mu.Unlock()

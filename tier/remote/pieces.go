@@ -53,7 +53,7 @@ func (r *Reader) shrink(unused time.Duration, bytes, spare int) (fits bool) {
 func (g *group) piece(from uint64, bytes int) *group {
 	p := &group{
 		partition: g.partition, first: from, next: from, newestMs: g.newestMs, file: g.file, loaded: g.loaded,
-		entered: from, wanted: true, bytes: overheadBytes,
+		entered: from, wanted: true, bytes: overheadBytes, omits: g.omits,
 	}
 	for _, sec := range g.sectionsFrom(from) {
 		end := sec.Base + uint64(sec.Count)
@@ -72,6 +72,7 @@ func (g *group) piece(from uint64, bytes int) *group {
 	if p.sections == nil {
 		return nil
 	}
+	p.omitted = g.omitted / int(g.next-g.first) * int(p.next-p.first)
 	p.sections = slices.Clone(p.sections) // without the spare capacity
 	return p
 }

@@ -36,7 +36,7 @@ func (r *Reader) wanted(s record.Stream, offset, end uint64) (at position, next 
 	if gaps := r.engine.Gaps(s, offset); len(gaps) > 0 {
 		end = min(end, gaps[0].First)
 	}
-	return position{partition{m.Folder, s}, offset}, end, offset < end
+	return position{partition: partition{m.Folder, s}, offset: offset}, end, offset < end
 }
 
 // Read implements broker.Remote.
@@ -46,17 +46,20 @@ func (r *Reader) Read(q broker.RemoteRead, visit func(record.Section) bool) erro
 		if !found {
 			return nil
 		}
+		at.need = q.Need
 		g := r.pinCached(at)
 		if g == nil {
 			var err error
-			g, offset, err = r.wait(&miss{position: at, end: end, sinceMs: q.SinceMs}, q)
+			g, offset, err = r.wait(&miss{position: at, end: end, sinceMs: q.SinceMs, untilMs: q.UntilMs}, q)
 			if err != nil && !r.isDeleted(q.Stream, at.offset) {
 				return err
 			}
 		}
 		if g != nil {
 			offset = min(g.next, end)
-			more = r.visit(g, at.offset, offset, &q, visit)
+			more = r.visit(g, at, offset, &q, visit)
+		} else if q.UntilMs > 0 { // there may be thousands of files to pass over, and the reader may give up
+			more = visit(record.Section{Stream: q.Stream, Base: min(offset, end)})
 		}
 	}
 	return nil
@@ -96,20 +99,20 @@ func (r *Reader) wait(m *miss, q broker.RemoteRead) (g *group, skipTo uint64, er
 	return g, max(skipTo, m.offset), err
 }
 
-// visit shows [offset, end) of a row group, and unpins it.
+// visit shows a row group from a position up to end, and unpins it.
 func (r *Reader) visit(
-	g *group, offset, end uint64, q *broker.RemoteRead, visit func(record.Section) bool,
+	g *group, at position, end uint64, q *broker.RemoteRead, visit func(record.Section) bool,
 ) (more bool) {
-	r.enter(g, offset, q.Peeks)
+	r.enter(g, at, q.Peeks)
 	defer func() { r.unpin(g, more && end == g.next && !q.Peeks) }()
 	if g.newestMs < q.SinceMs {
 		return true
 	}
-	for _, sec := range g.sectionsFrom(offset) {
+	for _, sec := range g.sectionsFrom(at.offset) {
 		if sec.Base >= end {
 			break
 		}
-		if !visit(broker.CutSection(sec, offset, end)) {
+		if !visit(broker.CutSection(sec, at.offset, end)) {
 			return false
 		}
 	}

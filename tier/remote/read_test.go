@@ -239,7 +239,7 @@ func TestDeletedMessagesLeaveTheCache(t *testing.T) {
 				for _, f := range n.files {
 					found = found || bytes.Contains(f.whole, h.value(0, offset))
 				}
-				return found || n.find(position{partition{"t/x", stream(0)}, offset}) != nil
+				return found || n.find(position{partition: partition{"t/x", stream(0)}, offset: offset}) != nil
 			}
 			n.mustRead(0, 300, span(0, 300))
 			h.floor.Store(3)

@@ -6,6 +6,9 @@
 // (pieces.go). Downloads take turns on the network line (line.go), and none fails while bytes arrive (request.go).
 // While the store is failing, misses fail at once (store.go), unless their read is patient.
 //
+// A query says what it needs. It then gets only the first columns of a row group, which serve no reader that needs
+// more, and nothing is fetched ahead beyond its offsets and times.
+//
 // The cache knows a row group by folder, partition and offsets. These name the same messages for as long as an engine
 // lives: a new topic gets a new folder, and a restore or a replaced log makes a new engine, with a new Reader.
 package remote
@@ -92,9 +95,16 @@ type partition struct {
 	stream record.Stream
 }
 
+// position is where a reader is, and what it needs from there on.
 type position struct {
 	partition
 	offset uint64
+	need   eval.Need
+}
+
+func (p position) at(offset uint64) position {
+	p.offset = offset
+	return p
 }
 
 var errStopping = problem.TierUnavailable.With("the server is stopping")
