@@ -88,7 +88,7 @@ func (t *Task) Run(ctx context.Context, env *Env, w *Worker) (answer []byte, err
 				return nil, err
 			}
 		}
-		if err := in.SeekTimes(env.Engine, t.reader(0, w), t.proceed); err != nil {
+		if err := in.SeekTimes(env.Engine, t.seeker(i, w), t.proceed); err != nil {
 			return nil, err
 		}
 	}
@@ -152,7 +152,8 @@ func (t *Task) hasTime() bool { return t.ctx.Err() == nil && t.spent() < t.Timeo
 
 // reader waits out a failure of the tier store only if another worker has its place, or local queries would too.
 func (t *Task) reader(i int, w *Worker) Reader {
-	return t.env.Patiently(w.readers[i%len(w.readers)], func() bool { return w.replaced && t.hasTime() })
+	r := t.needing(w.readers[i%len(w.readers)], i, true)
+	return t.env.Patiently(r, func() bool { return w.replaced && t.hasTime() })
 }
 
 func (t *Task) limits() query.Limits {
