@@ -81,6 +81,9 @@ func (c *Call) LastFrameMs(p *engine.Partition) (ms uint64, err error) {
 	return ms, err
 }
 
+// VisibleBeforeMs is a time before which all that was stored is visible, in every partition.
+func (c *Call) VisibleBeforeMs() uint64 { return c.broker.visibleBeforeMs() }
+
 // Copy is messages for one partition, and the move that they stand for.
 type Copy struct {
 	Move

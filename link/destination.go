@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 	"unicode/utf8"
 
 	"github.com/klauspost/compress/zstd"
@@ -153,6 +154,9 @@ func (l Local) Write(ctx context.Context, pg *Page) error {
 	}
 	if err == nil { // after an error a loop may still be reading them
 		b.Buffers().Put(records)
+	}
+	if err == nil && needsOrder(t) { // so that the next page is stored later, however fast the disk is
+		time.Sleep(time.Millisecond)
 	}
 	return err
 }

@@ -46,6 +46,7 @@ func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, er
 	if err != nil {
 		return nil, err
 	}
+	settledMs := l.call.VisibleBeforeMs()
 	pg := &Page{Source: Source{site, t.ID()}, Ranges: rangesOf(t)}
 	all := epochs(l.call.LogEpochs())
 	if q.TimeMs != nil || !pg.answers(q) {
@@ -57,7 +58,7 @@ func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, er
 	ctx, cancel := l.service.after(ctx, wait)
 	defer cancel()
 	q.Bytes = min(q.Bytes, l.service.pageBytesMax())
-	s := &scan{Query: q, call: l.call, topic: t, epochs: all, page: pg, known: &l.service.known}
+	s := &scan{Query: q, call: l.call, topic: t, epochs: all, page: pg, known: &l.service.known, settledMs: settledMs}
 	s.checkAll = wait == 0 || slices.ContainsFunc(q.Positions, all.divergesFromPosition)
 	s.at, s.branch = slices.Clone(q.Positions), len(all)
 	defer func() { s.keys.stop() }()
@@ -71,6 +72,9 @@ func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, er
 				return nil, err
 			}
 		}
+		if s.ends != nil && pg.More && pg.Parts == nil {
+			time.Sleep(unsettledPause)
+		}
 		if wait == 0 || pg.Bytes > 0 || pg.More || pg.Diverged != nil || over {
 			return pg, nil
 		}
@@ -81,6 +85,7 @@ func (l Local) Read(ctx context.Context, q Query, wait time.Duration) (*Page, er
 		} else if over = !s.awaitKeys(ctx, l.service); over && s.passUnreadable() {
 			return pg, nil
 		}
+		s.settledMs = l.call.VisibleBeforeMs()
 		pg.Ranges = rangesOf(t)
 	}
 }
@@ -158,6 +163,10 @@ type scan struct {
 	keys     *keyWait
 	unwanted []uint64 // no message between each position and this has the prefix
 
+	// For a compacted topic of several partitions (source_order.go).
+	settledMs uint64   // all that was stored earlier is within the page's ranges
+	ends      []uint64 // how far the page may go
+
 	// For a topic that has evicted messages (source_evicted.go).
 	known     *knownSums
 	impatient broker.Reader // for messages; a search for a fork waits
@@ -184,9 +193,12 @@ func (s *scan) cost() (cost broker.ReadCost) {
 func (s *scan) fill(r broker.Reader) (err error) {
 	s.compressor = compressors.Get().(*compressor)
 	s.impatient = r
-	if s.call.Engine.Manifest(s.topic.ID()).HasEvicted() {
+	switch {
+	case s.call.Engine.Manifest(s.topic.ID()).HasEvicted():
 		err = s.fillWithEvicted(r)
-	} else {
+	case needsOrder(s.topic):
+		err = s.fillInOrder(r)
+	default:
 		err = s.readPartitions(r)
 	}
 	s.flush()
@@ -198,8 +210,13 @@ func (s *scan) fill(r broker.Reader) (err error) {
 func (s *scan) readPartitions(r broker.Reader) (err error) {
 	for i := uint32(0); i < s.topic.Partitions() && err == nil; i++ {
 		part := Part{Partition: (s.First%s.topic.Partitions() + i) % s.topic.Partitions()}
-		switch at, end := s.at[part.Partition], s.page.Ranges[part.Partition].Next; {
-		case at.Next > end:
+		at, end := s.at[part.Partition], s.page.Ranges[part.Partition].Next
+		beyond := at.Next > end
+		if s.ends != nil {
+			end = s.ends[part.Partition]
+		}
+		switch {
+		case beyond:
 			err = s.diverge(r, part.Partition, true)
 		case s.checkAll || (at.Next < end && !s.page.More) || s.isUnwanted(part.Partition, at.Next):
 			if err = s.passUnwanted(r, &part); err == nil && !slices.Contains(s.page.Diverged, part.Partition) {

@@ -41,6 +41,7 @@ func (m *mover) copyPages() error {
 		return err
 	}
 	q := link.Query{Positions: stored.Positions, Bytes: min(stored.Bytes, movePageBytes)}
+	var earlier []link.Range // of the last page
 	for more := true; more; q.First++ {
 		page, err := m.read(&m.from, q)
 		if err != nil || (len(page.Parts) == 0 && !page.More) {
@@ -54,7 +55,11 @@ func (m *mover) copyPages() error {
 			q.Positions[part.Partition] = part.To
 			count += int(part.Count)
 		}
-		more = page.More
+		// Beside its producers, each page of a compacted topic may leave some of the newest messages to the next.
+		more = page.More && !slices.EqualFunc(q.Positions, earlier, func(at link.Position, held link.Range) bool {
+			return at.Next >= held.Next
+		})
+		earlier = page.Ranges
 		page.Sender = sender
 		page.Ranges = nil
 		write := call{method: http.MethodPost, path: m.to.path("/link-write"), body: page.Encode(), repeat: true}
