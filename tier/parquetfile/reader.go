@@ -142,6 +142,7 @@ func (d *decoder) decode(g *Prefix, data []byte, topic uint32, how Decoding) err
 		if err != nil {
 			return err
 		}
+		touch(body[len(body):min(len(body)+pageBytes, cap(body))])
 		for range rows {
 			frameMs, ok := d.rows.read(&m)
 			if !ok || m.Size() > g.PlainBytes-len(body) {
