@@ -34,7 +34,7 @@ type RemoteRead struct {
 	Stream      record.Stream
 	Offset, End uint64
 	SinceMs     uint64            // older messages may be skipped
-	UntilMs     uint64            // unless it is 0, so may those from this time on; an empty section then says where the read goes on
+	UntilMs     uint64            // unless it is 0, so may those from then on, which shows as a gap
 	Aside       func(wait func()) // runs every wait
 	RemoteManner
 }

@@ -133,7 +133,8 @@ func (o *order) ends(from []uint64, ranges []Range) (ends []uint64, _ error) {
 		} else {
 			heap.Fix(o, 0)
 		}
-		if scanned += m.bytes; copied > o.bytes || scanned > scanBytesMax {
+		scanned += m.bytes
+		if copied > o.bytes || scanned > scanBytesMax {
 			break
 		}
 	}

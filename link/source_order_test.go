@@ -96,7 +96,8 @@ func TestOnlyTheLastMessageOfAKeyInSeveralPartitionsWaits(t *testing.T) {
 		"the clock was set back": {[][]storedMessage{{{'a', 21, false}}, {}}, []uint64{1, 0}},
 	} {
 		s := &storedTopic{partitions: c.partitions}
-		if got := s.ends(t, order{bytes: 1 << 10, settledMs: 10, nowMs: 20}, []uint64{0, 0}); !slices.Equal(got, c.want) {
+		got := s.ends(t, order{bytes: 1 << 10, settledMs: 10, nowMs: 20}, []uint64{0, 0})
+		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: the page ends at %v, want %v", name, got, c.want)
 		}
 	}

@@ -99,7 +99,8 @@ func textLines() func(body []byte, timeMs int) []byte {
 // fill gives all partitions the same times, so that an export needs them side by side.
 func (d *downloads) fill() error {
 	const path = "/broker/topics/" + historyTopic
-	s, appendLine, valueBytes := d.server, textLines(), textBytes
+	s := d.server
+	appendLine, valueBytes := textLines(), textBytes
 	if d.queries {
 		appendLine, valueBytes = eventLines(), eventBytes
 	}

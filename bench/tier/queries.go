@@ -49,7 +49,8 @@ func statements(each int) []statement {
 
 // eventLines are web events, each with a key and a tracing header.
 func eventLines() func(body []byte, timeMs int) []byte {
-	all, next, random := events.New(), 0, rand.New(rand.NewPCG(1, 1))
+	next := 0
+	all, random := events.New(), rand.New(rand.NewPCG(1, 1))
 	return func(body []byte, timeMs int) []byte {
 		next++
 		return fmt.Appendf(body, `{"ts_ms":%d,"key":"user-%d","headers":{"trace":"%016x%016x%016x"},"value":%s}`+"\n",

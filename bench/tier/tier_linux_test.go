@@ -64,3 +64,14 @@ func TestEveryFigureOfDownloadsIsMeasured(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryFigureOfQueriesIsMeasured(t *testing.T) {
+	facts, printed := measure(t, "-partitions=2", "-history=2", "-latency=1ms", "-queries")
+	for _, s := range statements(0) {
+		for _, figure := range shownWithQueries {
+			if values := facts[fact(figure, s.name)]; len(values) != 1 || values[0] <= 0 {
+				t.Errorf("%s of %s: %v\n%s", figure, s.name, values, printed)
+			}
+		}
+	}
+}

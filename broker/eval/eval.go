@@ -41,8 +41,8 @@ type Env struct {
 	Cached func(r Reader) Reader
 	// Patiently returns a Reader that waits out a short failure of the tier store, while patient returns true.
 	Patiently func(r Reader, patient func() bool) Reader
-	// Needing returns a Reader that may leave out what is not needed. Its Read still visits every message. Its ReadSince
-	// for a time before UntilMs may pass over later ones, and shows that as a gap.
+	// Needing returns a Reader that may leave out what is not needed. Its Read still visits every message. Its
+	// ReadSince for a time before UntilMs may pass over later ones, and shows that as a gap.
 	Needing func(r Reader, n Need) Reader
 }
 

@@ -45,7 +45,9 @@ func (t *Task) needing(r Reader, source int, until bool) Reader {
 
 // seeker is the reader for SeekTimes. It passes over no later message, because where a range begins must not depend on
 // what is evicted.
-func (t *Task) seeker(source int, w *Worker) Reader { return t.needing(t.reader(source, w), source, false) }
+func (t *Task) seeker(source int, w *Worker) Reader {
+	return t.needing(t.reader(source, w), source, false)
+}
 
 func (t *Task) omit(source int) record.Omit {
 	switch e := t.Evaluation.(type) {

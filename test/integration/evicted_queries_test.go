@@ -16,7 +16,8 @@ import (
 // of the files. The requests for footers take 0.15.
 func TestAQueryFetchesOnlyWhatItNeeds(t *testing.T) {
 	t.Parallel()
-	const files, each, startMs = 5, 1000, 1_767_225_600_000 // 2026
+	const files, each = 5, 1000
+	const startMs = 1_767_225_600_000 // 2026
 	s := servertest.Start(t, servertest.Options{Args: tierArgs})
 	w, random := &twins{Server: s, t: t}, rand.NewChaCha8([32]byte{})
 	for n := 0; n < files*each; {
@@ -50,7 +51,7 @@ func TestAQueryFetchesOnlyWhatItNeeds(t *testing.T) {
 		return answer
 	}
 	for statement, most := range map[string]float64{
-		"SELECT count(*) FROM @":                                           0.3,
+		"SELECT count(*) FROM @": 0.3,
 		"SELECT max(k), max(_time) FROM (SELECT _key AS k, _time FROM @)":  0.45,
 		"SELECT count(*) FROM @ WITH (format = 'json', encoding = 'json')": 0.85,
 		"SELECT * FROM @ ORDER BY _offset DESC LIMIT 1 OFFSET 2000":        0.85,

@@ -22,7 +22,8 @@ func scatterKeys(s *linkSite, topic string) {
 		{0, `{"key":"d","value":1}` + "\n" + `{"key":"e","value":1}`},
 		{1, `{"key":"c","value":2}` + "\n" + `{"key":"d","value":2}` + "\n" + `{"key":"e","null":true}`},
 	} {
-		s.must("POST", fmt.Sprintf("/broker/topics/%s/produce-ndjson?envelope=1&partition=%d", topic, w.partition), w.lines)
+		target := fmt.Sprintf("/broker/topics/%s/produce-ndjson?envelope=1&partition=%d", topic, w.partition)
+		s.must("POST", target, w.lines)
 		s.machines[0].Pass(time.Millisecond)
 	}
 }

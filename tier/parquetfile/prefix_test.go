@@ -18,8 +18,8 @@ func wideMessages() (all []message) {
 		noise := make([]byte, 3000)
 		_, _ = random.Read(noise)
 		all = append(all, message{0, i, someMs, record.Record{
-			TimeMs: someMs + i%2<<30, HasKey: true, Key: noise[:1000], Value: fmt.Appendf(nil, `"%x"`, noise[1000:2000]),
-			Headers: headers("h", string(noise[2000:])),
+			TimeMs: someMs + i%2<<30, HasKey: true, Key: noise[:1000],
+			Value: fmt.Appendf(nil, `"%x"`, noise[1000:2000]), Headers: headers("h", string(noise[2000:])),
 		}})
 	}
 	return all

@@ -46,7 +46,7 @@ func (es *entries) locate(at *miss, hint uint64) (p place, skipTo uint64, _ erro
 		offset = max(offset, before.Part(n).End.Offset)
 		found := f.Part(n)
 		listed := f != nil && found.First <= offset
-		if listed && at.skips(f.OldestMs, found.NewestMs) { // too late, or an earlier file has a message from the future
+		if listed && at.skips(f.OldestMs, found.NewestMs) { // too late, or an earlier file has a time in the future
 			offset, hint = found.End.Offset, f.Number+1
 			continue
 		}

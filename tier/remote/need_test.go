@@ -147,7 +147,8 @@ func TestNothingIsFetchedAheadBeyondARange(t *testing.T) {
 // The one late message must be found, and nothing else be fetched. Without the oldest time in the entries, that takes
 // every footer.
 func TestASearchPassesOverLaterRowGroupsAndFiles(t *testing.T) {
-	const files, each, late = 100, 8, 90*8 + 5
+	const files, each = 100, 8
+	const late = 90*each + 5
 	for old, most := range map[bool]uint64{false: 2, true: files + 1} {
 		h := newHistory(t, 1, 10_000, 20<<10)
 		h.oldEntries = old
@@ -158,8 +159,8 @@ func TestASearchPassesOverLaterRowGroupsAndFiles(t *testing.T) {
 			return 1000 + offset
 		}
 		h.withFiles(files, each).on(large, func(t *testing.T, n *node) {
-			q := broker.RemoteRead{Stream: stream(0), End: files * each, UntilMs: 2, Aside: func(wait func()) { wait() }}
-			q.Need.UntilMs = q.UntilMs
+			q := broker.RemoteRead{Stream: stream(0), End: files * each, Aside: func(wait func()) { wait() }}
+			q.UntilMs, q.Need.UntilMs = 2, 2
 			var got []uint64
 			gaps, began := 0, time.Now()
 			err := n.Read(q, func(sec record.Section) bool {

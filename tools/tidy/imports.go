@@ -119,7 +119,7 @@ var arrows = map[string][]string{
 		"internal/clock",
 	},
 	// The files of a tiered topic; knows no store.
-	"tier/parquetfile": {"internal/record"},
+	"tier/parquetfile": {"internal/jsonscan", "internal/record"},
 	// Knows the links of other servers that call this one.
 	"link/edges": {"broker/...", "engine", "internal/budget", "internal/clock"},
 	// What every face asks for; knows no HTTP.
@@ -234,7 +234,8 @@ var modules = map[string][]string{
 	"golang.org/x/sync":            {"backup/archive"},
 	"golang.org/x/sys": {
 		"internal/jsonscan", "internal/recordbatch", // ask for the processor's features
-		"cmd/ayder/cli", // for a timer that is exact
+		"cmd/ayder/cli",    // for a timer that is exact
+		"tier/parquetfile", // to take memory without page faults
 		"internal/uring", "netpoll", "aof/...", "raftlog/...", "server", "bench/...", "tools/...",
 		"test/testkit/netns",
 	},
