@@ -41,3 +41,19 @@ func TestManyQueriesByKeyWaitForTheirTurn(t *testing.T) {
 		}
 	}
 }
+
+func TestQueriesByKeyThatWaitForTheirClientsKeepNoOtherWaiting(t *testing.T) {
+	const stalled = queriesQueuedMax / 4 // as many as a token may run
+	f := newFixture(t, "auto", func(o *settings) { o.Memory = 128 << 20 })
+	f.expect(201, "POST", "/broker/topics", `{"name":"t","partitions":1,"compact":true}`)
+	f.expect(200, "POST", "/broker/topics/t/produce?key=k", `{"n":7,"parts":[`+strings.Repeat("1,", 999)+`1]}`)
+	const large = "SELECT lpad('x', 50000, 'y') AS pad FROM t, unnest(parts) AS u(part) WHERE _key = 'k'"
+	for i := range stalled {
+		c, r := f.dial()
+		fmt.Fprint(c, post("/broker/sql?timeout_ms=10000", large))
+		if line, err := r.ReadString('\n'); !strings.Contains(line, " 200 ") {
+			t.Fatalf("beside %d clients that do not read: %q, %v", i, line, err)
+		}
+	}
+	f.expect(200, "POST", "/broker/sql?timeout_ms=10000", "SELECT n FROM t WHERE _key = 'k'")
+}

@@ -9,6 +9,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/auth"
+	"ayder/internal/budget"
 	"ayder/netpoll"
 	"ayder/query"
 )
@@ -18,10 +19,11 @@ var errKeyQueriesWait = problem.Overloaded.With("too many queries by key are wai
 // Evaluate runs a query or join over the messages that are visible now, and returns its result.
 func (c *Call) Evaluate(t *eval.Task) (answer []byte, err error) {
 	owner := any(c.Scope)
+	var turn *budget.Claim
 	if c.BodyBytes <= statementBytesShort && t.ReadsByKey(c.broker.Engine()) {
 		// The workers' queue is short because a scan may take long. These take microseconds, so any number may wait
 		// in front of it, as far as the memory for waiting calls goes.
-		turn := c.broker.keyQueries.Claim(c.Scope)
+		turn = c.broker.keyQueries.Claim(c.Scope)
 		defer turn.Release()
 		if !c.claimWithin(t.Timeout-time.Duration(netpoll.Now()-t.Began), turn, turnBytes, nil) {
 			return nil, errKeyQueriesWait
@@ -36,6 +38,7 @@ func (c *Call) Evaluate(t *eval.Task) (answer []byte, err error) {
 	ctx, cancel := context.WithTimeout(c.ctx, t.Timeout-time.Duration(netpoll.Now()-t.Began))
 	defer cancel()
 	err = c.broker.queryWorkers.Do(ctx, owner, func(w *eval.Worker) (err error) {
+		w.ReleaseOnWait(turn) // a slow client or tier store must not hold up the others
 		if slices.ContainsFunc(t.Inputs, c.broker.lostRocket) {
 			return ErrNotLeader
 		}

@@ -76,7 +76,12 @@ type Worker struct {
 	replaced bool          // by a stand-in, so its goroutine ends with the job
 	counted  bool          // among the pool's StandIns
 	seat     *budget.Claim // of its job, if Do has added that
+	ticket   *budget.Claim // see ReleaseOnWait
 }
+
+// ReleaseOnWait gives up a claim that has let a job of Do in, like its seat, once another worker takes the job's place.
+// ticket may be nil.
+func (w *Worker) ReleaseOnWait(ticket *budget.Claim) { w.ticket = ticket }
 
 // Reader is the worker's own.
 func (w *Worker) Reader() Reader { return w.readers[0] }
@@ -150,7 +155,7 @@ func (p *Pool) Do(ctx context.Context, owner any, job func(*Worker) error) error
 		}
 		w.seat = seat
 		err := job(w)
-		w.seat = nil
+		w.seat, w.ticket = nil, nil
 		seat.Release()
 		result <- err
 	})
@@ -251,6 +256,7 @@ func (w *Worker) replace() {
 	w.replaced = true
 	w.pool.done.Go(w.pool.work)
 	w.seat.Release()
+	w.ticket.Release()
 }
 
 // takeWorker returns the one that was used last: its reader may still hold the section that a client goes on with.
