@@ -313,7 +313,8 @@ type guardedDecoder struct {
 
 // Decode implements query.Decoder.
 func (d guardedDecoder) Decode(b []byte, dst []query.Value) error {
-	if err := d.Decoder.Decode(b, dst); !d.guard.missed {
+	err := d.Decoder.Decode(b, dst)
+	if !d.guard.missed {
 		return err
 	}
 	d.guard.missed = false
