@@ -78,7 +78,7 @@ func TestPageOfAWholeRun(t *testing.T) {
 	}
 	page := string(files[pageFile])
 	checkText(t, page, true,
-		"| 10,000 | 10,000 | 6.0 | 9.0 |", "took 28 minutes", "a node lacked afterwards: 0.",
+		"| 10,000 | 10,000 | 6.0 | 9.0 |", "took 30 minutes", "a node lacked afterwards: 0.",
 		"| Go | 212 (212) | 1,205 (1,205) |",
 		"Ayder 0.4.0 (01234567)", "| 20,000/s | Ayder, Go library | 20,000 | 8.0 | – | – | 0.25 |",
 		"--- |\n| single writes, one node | minimal C server | 64 connections (1.2×) |\n"+

@@ -127,7 +127,8 @@ func reportTail(l *lab, b *strings.Builder) {
 			rows = append(rows, []string{
 				fmt.Sprintf("%s, %s/s: %s", c.name, offered(c.rate), name),
 				fmt.Sprintf("%d of %d", len(turns), len(l.results(tailPart, server, offered(c.rate)))),
-				millis(p.P50), millis(p.P90), millis(p.P99), millis(p.P999), millis(p.P9999), ratioText(p.P99, least.P99),
+				millis(p.P50), millis(p.P90), millis(p.P99), millis(p.P999), millis(p.P9999),
+				ratioText(p.P99, least.P99),
 			})
 		}
 	}
