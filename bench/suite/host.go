@@ -15,7 +15,7 @@ func (l *lab) host() map[string]string {
 	facts := map[string]string{
 		"ayder":       firstLine(output(l.ayder, "version")),
 		"kernel":      firstLine(contents("/proc/sys/kernel/osrelease")),
-		"processor":   fmt.Sprintf("%s, %d cores", field(contents("/proc/cpuinfo"), "model name"), runtime.NumCPU()),
+		"processor":   field(contents("/proc/cpuinfo"), "model name") + ", " + cores(runtime.NumCPU()),
 		"memory":      field(contents("/proc/meminfo"), "MemTotal"),
 		"file system": firstLine(output("findmnt", "-n", "-o", "FSTYPE", "-T", l.out)),
 		"node flags":  strings.Join(l.nodeFlags, " "),
@@ -81,4 +81,11 @@ func field(text, name string) string {
 		}
 	}
 	return ""
+}
+
+func cores(n int) string {
+	if n == 1 {
+		return "1 core"
+	}
+	return fmt.Sprint(n, " cores")
 }

@@ -58,6 +58,7 @@ func (r record) render(w io.Writer) error {
 		"losses":       func() string { return text(reportLosses) },
 		"amendments":   r.amendments,
 		"emulation":    func() any { return emulation },
+		"quietP99":     func() string { return millis(quietP99Micros) },
 		"stealMax":     func() int { return stealPercentMax },
 		"ownStealMax":  func() int { return ownDiskStealPercentMax },
 		"compilingMax": func() int { return compilingPercentMax },
