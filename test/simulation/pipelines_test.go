@@ -35,6 +35,8 @@ type flow struct {
 	stored   map[origin]event
 
 	discardedAt time.Time // readings from before may have been in open windows that were rebuilt
+	workload    string    // whose progress its rows are
+	lost        int       // at the last trim
 }
 
 // origin is where a message is stored.
@@ -112,6 +114,7 @@ func (f *flow) create() {
 func (f *flow) begin(workload string, step func(*client.Client) error) {
 	f.shrinkPipelines()
 	f.create()
+	f.workload = workload
 	f.watchGrowth(workload, f.rowsTopic())
 	f.run(f.name+"-producer", func(c *client.Client) (err error) {
 		for err == nil && f.pause(pick(time.Second/8, time.Second/2, time.Second/2, 2*time.Second)) {
@@ -277,6 +280,11 @@ func (f *flow) replace(c *client.Client, discard bool) error {
 func (f *flow) trim(c *client.Client) error {
 	status, err := f.describe()
 	if err == nil {
+		// Trimmed readings may be days ahead. After a discard, all windows up to there are withheld, and count as lost.
+		if f.ownTimes && f.mayWithhold() && status.Lost > f.lost {
+			f.did(f.workload)
+		}
+		f.lost = status.Lost
 		err = f.readInputs()
 	}
 	for _, at := range status.Positions {
