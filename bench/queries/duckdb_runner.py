@@ -8,7 +8,7 @@ import time
 import duckdb
 
 
-def as_in_ayder(value):
+def as_in_ayder(value: object) -> object:
     """Converts what JSON has no type for."""
     if isinstance(value, datetime.datetime):
         return value.isoformat() + "Z"
