@@ -6,13 +6,11 @@ import (
 	"fmt"
 	"math"
 	"os"
-	"os/exec"
-	"regexp"
 	"runtime"
-	"slices"
 	"strconv"
 	"strings"
-	"time"
+
+	"ayder/bench/result"
 )
 
 //go:embed page.tmpl
@@ -27,8 +25,7 @@ func (c *config) rate(rounds []cost) float64 {
 	for _, r := range rounds {
 		rates = append(rates, float64(c.events)/r.cpu.Seconds())
 	}
-	slices.Sort(rates)
-	return (rates[(len(rates)-1)/2] + rates[len(rates)/2]) / 2
+	return result.Median(rates)
 }
 
 // memory is the most that any of the rounds had.
@@ -65,7 +62,8 @@ func (c *config) table(all []*outcome) string {
 	for _, o := range all {
 		ourMiB, stateMiB := memory(o.ayder)
 		theirMiB, _ := memory(o.flink)
-		fmt.Fprintf(&b, "| %s, %s | %s | %s | %d MiB | %.1f MiB | %d MiB |\n", o.name, o.title, withCommas(o.rows),
+		fmt.Fprintf(&b, "| %s, %s | %s | %s | %d MiB | %.1f MiB | %d MiB |\n", o.name, o.title,
+			result.WithCommas(o.rows),
 			rates(c.rate(o.ayder), c.rate(o.flink), c.rate(o.blackhole)), ourMiB, stateMiB, theirMiB)
 	}
 	mean := func(rounds func(*outcome) []cost) float64 {
@@ -102,19 +100,11 @@ func (c *config) losses(all []*outcome) (text string) {
 }
 
 func (b *bench) pageOf(all []*outcome) string {
-	version, _ := exec.Command(b.ayder, "version").Output()
-	ayder, _, _ := strings.Cut(string(version), "\n")
-	cpuInfo, _ := os.ReadFile("/proc/cpuinfo")
-	processor := runtime.GOARCH
-	if m := regexp.MustCompile(`model name\s*: (.+)`).FindSubmatch(cpuInfo); m != nil {
-		processor = string(m[1])
-	}
-	origin := fmt.Sprintf("%s and %s. Measured on %s, on %s, %d cores.",
-		ayder, b.flink.version, time.Now().Format(time.DateOnly), processor, runtime.NumCPU())
 	return strings.NewReplacer(
-		"{origin}", origin+busyNote(),
+		"{origin}", result.Origin(b.ayder, b.flink.version)+busyNote(),
 		"{table}", b.table(all), "{losses}", b.losses(all), "{heap}", b.heap,
-		"{events}", withCommas(b.events), "{rate}", withCommas(b.perSecond), "{rounds}", strconv.Itoa(b.rounds),
+		"{events}", result.WithCommas(b.events), "{rate}", result.WithCommas(b.perSecond),
+		"{rounds}", strconv.Itoa(b.rounds),
 	).Replace(pageText)
 }
 
@@ -126,11 +116,4 @@ func busyNote() string {
 		return ""
 	}
 	return fmt.Sprintf("\n\n**Do not rely on these figures: the load average was %.0f.**", lastFive)
-}
-
-func withCommas(n int) string {
-	if n < 1000 {
-		return strconv.Itoa(n)
-	}
-	return fmt.Sprintf("%s,%03d", withCommas(n/1000), n%1000)
 }

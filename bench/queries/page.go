@@ -5,13 +5,11 @@ import (
 	"fmt"
 	"math"
 	"os"
-	"os/exec"
-	"regexp"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
+
+	"ayder/bench/result"
 )
 
 //go:embed page.tmpl
@@ -72,26 +70,11 @@ func (c *comparison) writePage() error {
 	if c.page == "" {
 		return nil
 	}
-	version, _ := exec.Command(c.ayder, "version").Output()
-	ayder, _, _ := strings.Cut(string(version), "\n")
-	cpuInfo, _ := os.ReadFile("/proc/cpuinfo")
-	processor := runtime.GOARCH
-	if m := regexp.MustCompile(`model name\s*: (.+)`).FindSubmatch(cpuInfo); m != nil {
-		processor = string(m[1])
-	}
-	origin := fmt.Sprintf("%s and DuckDB %s. Measured on %s, on %s, %d cores.",
-		ayder, c.duckDB, time.Now().Format(time.DateOnly), processor, runtime.NumCPU())
+	origin := result.Origin(c.ayder, "DuckDB "+c.duckDB)
 	page := strings.NewReplacer(
 		"{origin}", origin, "{tuned}", c.table(true), "{untuned}", c.table(false), "{rounds}", strconv.Itoa(c.rounds),
-		"{clicks}", withCommas(clickCount/c.shrink), "{bytes}", strconv.Itoa(c.clickBytes),
-		"{payments}", withCommas(clickCount/c.shrink/payEvery),
+		"{clicks}", result.WithCommas(clickCount/c.shrink), "{bytes}", strconv.Itoa(c.clickBytes),
+		"{payments}", result.WithCommas(clickCount/c.shrink/payEvery),
 	).Replace(pageText)
 	return os.WriteFile(c.page, []byte(page), 0o644)
-}
-
-func withCommas(n int) string {
-	if n < 1000 {
-		return strconv.Itoa(n)
-	}
-	return fmt.Sprintf("%s,%03d", withCommas(n/1000), n%1000)
 }
