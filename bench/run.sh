@@ -16,7 +16,7 @@
 #             and then those of bench/features.md:
 #               libraries queues push links restart scale
 #               with MinIO, from the PATH or from bin/minio, where .ci/run installs it: backup
-#             only in the report: delivery overlap iggy kafka kafka3 writes writes3 batches
+#             only in the report: delivery overlap kafka kafka3 writes writes3 batches
 #             for the builds of COMPARE: compare compare3 tails tails3 retention costs3
 #               with a DUR of some minutes: housekeeping housekeeping3
 #   EXTRAS    if set, adds evio, busy polling, mTLS and write concerns
@@ -39,7 +39,6 @@
 #             Kafka needs Maven and Java 25
 #   KAFKA_WARMUP  after so long Kafka is measured even if its JIT compilers are still busy (200s; at most 60s in
 #             the part libraries); load and shapes warm it up for half as long
-#   IGGY      iggy-server 0.8, which is not built here; without it, Apache Iggy is left out
 #   REDIS, NATS, KAFKA (its jars)  to use instead of those that are found or built
 #
 # A peer that is not available is left out with a message.
@@ -129,7 +128,6 @@ set -- "$BIN/suite" -out "$OUT" ${PARTS:+-parts "$PARTS"} ${ROUNDS:+-rounds "$RO
 	${MESSAGES:+-messages "$MESSAGES"} ${KILLS:+-kills "$KILLS"} \
 	-ayder "$AYDER" -compare "${COMPARE:-}" -node-flags "${NODE_FLAGS:-}" -bench "$BIN/ayder-bench" -wrk "$WRK" \
 	-kafka "${KAFKA:-}" ${KAFKA_WARMUP:+-kafka-warmup "$KAFKA_WARMUP"} \
-	-iggy "${IGGY:-}" \
 	-redis "${REDIS:-}" -nats "${NATS:-}" -floor "${FLOOR:-}"
 [ -n "${QUICK:-}" ] || exec "$@"
 "$@" -quick

@@ -90,16 +90,16 @@ func parseConfig(args []string, stderr io.Writer) (*config, error) {
 // defaultAddr also names the targets.
 var defaultAddr = map[string]string{
 	"ayder": "127.0.0.1:1109", "redis": "127.0.0.1:6379", "nats": "127.0.0.1:4222",
-	"kafka": "127.0.0.1:9092", "iggy": "127.0.0.1:8090", "floor": "127.0.0.1:1109", "disk": "-",
+	"kafka": "127.0.0.1:9092", "floor": "127.0.0.1:1109", "disk": "-",
 }
 
 func (c *config) targetFlags(f *flag.FlagSet) {
-	f.StringVar(&c.target, "target", "ayder", "ayder, redis, nats, kafka, iggy, floor or disk")
+	f.StringVar(&c.target, "target", "ayder", "ayder, redis, nats, kafka, floor or disk")
 	f.StringVar(&c.addr, "addr", "",
 		"`host:port` (default the target's usual one); several, separated by commas, are a cluster, "+
 			"whose leader is measured")
 	f.StringVar(&c.dir, "dir", ".", "for -target disk: `directory` of the file")
-	f.StringVar(&c.token, "token", "dev", "bearer token; empty sends none. For iggy, USER:PASSWORD")
+	f.StringVar(&c.token, "token", "dev", "bearer token; empty sends none")
 	f.StringVar(&c.topic, "topic", "bench", "topic, stream or subject; created if missing")
 	f.StringVar(&c.kafkaConfig, "kafka-config", "",
 		"`settings` of a Kafka topic that is created, separated by blanks; flush.messages=1 syncs every write")
@@ -145,7 +145,7 @@ type bound struct {
 // check refuses what could not run.
 func (c *config) check() error {
 	if defaultAddr[c.target] == "" {
-		return fmt.Errorf("unknown target %q: ayder, redis, nats, kafka, iggy, floor or disk", c.target)
+		return fmt.Errorf("unknown target %q: ayder, redis, nats, kafka, floor or disk", c.target)
 	}
 	for _, b := range []bound{
 		{"-c", int64(c.connections), 1, connectionsMax},
@@ -162,7 +162,7 @@ func (c *config) check() error {
 			return fmt.Errorf("%s %d: want %d … %d", b.name, b.value, b.low, b.high)
 		}
 	}
-	if len(c.nodes) > 1 && (c.target == "redis" || c.target == "iggy" || c.target == "disk") {
+	if len(c.nodes) > 1 && (c.target == "redis" || c.target == "disk") {
 		return fmt.Errorf("-addr %s: %s has no clusters here", c.addr, c.target)
 	}
 	if c.engine != "auto" && c.engine != "uring" && c.engine != "epoll" {
@@ -211,8 +211,6 @@ func (c *config) dialect() (dialect, error) {
 		return newNATSDialect(c)
 	case "kafka":
 		return newKafkaDialect(c)
-	case "iggy":
-		return newIggyDialect(c)
 	case "floor":
 		floor := *c
 		floor.workload, floor.token = "floor", ""

@@ -44,7 +44,6 @@ var (
 	errTooLarge  = errors.New("answer too large")
 	errNotRESP   = errors.New("not a RESP answer")
 	errNotKafka  = errors.New("not the expected Kafka answer")
-	errNotIggy   = errors.New("not the expected Iggy answer")
 	errNotNATS   = errors.New("not a NATS protocol line")
 )
 

@@ -16,9 +16,6 @@ func setUp(c *config, d dialect) error {
 	if nats, ok := d.(*natsDialect); ok {
 		return nats.createStream(c.addr)
 	}
-	if iggy, ok := d.(*iggyDialect); ok {
-		return iggy.prepare(c)
-	}
 	if c.target == "kafka" {
 		_, err := await(c.kafkaLeader)
 		return err

@@ -179,8 +179,6 @@ func (l *lab) spec(name, addr, dir string) (peers.Spec, error) {
 		return peers.NATS(l.nats, addr, dir)
 	case name == nats+unsynced && l.nats != "":
 		return peers.UnsyncedNATS(l.nats, addr, dir)
-	case name == iggySynced || name == iggyDefaults:
-		return peers.Iggy(l.iggy, addr, dir, name == iggySynced)
 	case name == floor && l.floor != "":
 		return peers.Floor(l.floor, addr, dir, l.floorMiB)
 	}

@@ -85,7 +85,7 @@ type settings struct {
 
 	// Programs; an empty name leaves its part of the comparison out.
 	ayder, bench, redis, nats, floor string
-	wrk, iggy                        string
+	wrk                              string
 	tools, zonesScript               string
 	floorMiB                         int
 }
@@ -121,7 +121,6 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	f.StringVar(&s.kafka, "kafka", "", "`directory` of Kafka's jars")
 	f.DurationVar(&s.kafkaWarmup, "kafka-warmup", 200*time.Second, "after so long Kafka is measured, warm or not")
 	f.StringVar(&s.zonesScript, "zones", "bench/cloud/zones.py", "the `program` that emulates the zones")
-	f.StringVar(&s.iggy, "iggy", "", "iggy-server `program`")
 	f.StringVar(&s.floor, "floor", "", "floor `program`")
 	f.IntVar(&s.floorMiB, "floor-mib", 1024, "size of the floor program's file")
 	if err := f.Parse(args); err != nil {

@@ -32,7 +32,6 @@ func parts() []part {
 		{"cluster", "Clusters of three", clusterAbout, runCluster, reportCluster},
 		{kafkaAlone.part, "Beside Kafka, one node", kafkaAbout, kafkaAlone.run, kafkaAlone.report},
 		{kafkaCluster.part, "Beside Kafka, three nodes", kafka3About, kafkaCluster.run, kafkaCluster.report},
-		{"iggy", "Beside Iggy, one node", iggyAbout, runIggy, reportIggy},
 		{librariesPart, "Libraries beside their peers", librariesAbout, runLibraries, reportLibraries},
 		{"pauses", "Clients in a failover", pausesAbout, runPauses, reportPauses},
 	}, comparisons(), toolParts())
