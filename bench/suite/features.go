@@ -8,7 +8,7 @@ import (
 
 const featuresHead = "# Figures of single features\n\n%s.\n\n" +
 	"The client and all servers share the machine, and writes are synced unless a row says otherwise. " +
-	"[Benchmarks](../BENCHMARKS.md) has latency and throughput, and [the guide](../docs/guide/benchmarks.md) has " +
+	"[Benchmarks](../BENCHMARKS.md) has latency and throughput, and [another page](README.md) has " +
 	"the method. `bench/publish.sh` writes this page.\n\n"
 
 func isFeature(part string) bool { return slices.Contains(namesOf(featurePlan), part) }

@@ -11,7 +11,7 @@ import (
 )
 
 const deliveryAbout = "Messages of 1 KiB, from a producer through one partition to the member " +
-	"of a group, by `bench/goclients/delivery`. [The guide](../../docs/guide/benchmarks.md#method) has the method."
+	"of a group, by `bench/goclients/delivery`. [Another page](../README.md#method) has the method."
 
 const (
 	deliveryLoad = "delivery" // also the name of the program, and of its topic
