@@ -13,7 +13,7 @@
 //	patterns/      a group and a stream that read ten thousand topics by a pattern
 //	pipelines/     recovery and saving of large states, quiet windows, idle pipelines, ten thousand topics
 //	nexmark/       the queries of NEXMark as pipelines, beside Flink
-//	queries/       CPU time of a filter and a grouping beside DuckDB, and producers beside queries
+//	queries/       CPU time of many kinds of statements beside DuckDB, and producers beside queries
 //	queues/        queue groups: rate beside NATS and Redis, and push beside a pulling worker
 //	keys/          puts, gets and increments of two million keys, beside Redis
 //	links/         an edge's backlog on its way to a centre, beside NATS
