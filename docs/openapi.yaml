@@ -1362,7 +1362,7 @@ paths:
       tags: [queries]
       summary: Start a query or join that runs continuously and writes its rows to a topic
       description: |
-        Rows are messages in one partition of `into`, which is created if necessary. A row's key is the group's `key`, the join
+        Rows are messages in the topic `into`, which is created if necessary. A row's key is the group's `key`, the join
         key, or else the source message's key; keys over 64 KiB are dropped. Its time is the end of its window minus a
         millisecond, or else the message's time. In a group's key, a string that looks like another type is quoted: `id="7"`.
 
@@ -1373,8 +1373,8 @@ paths:
 
         Reading starts as in `/broker/query`, or as `start` says, and merges partitions by event time. `limit`, `emit_rows` and
         `max_rows` do not apply, and a query with measures needs a window. Topics must be sealed. If the output or a topic that it
-        reads by name is deleted, the pipeline fails, even if another topic takes the name. It also fails if a row, or all the rows
-        that one message produces in a join, exceed 8 MiB.
+        reads by name is deleted, the pipeline fails, even if another topic takes the name. A message whose rows are too large
+        to be written counts as `skipped`.
 
         Repeating the request returns 200, and reusing the name for another definition returns 409 `pipeline_exists`. If its
         input or output was deleted, repeating the request makes a new pipeline and returns 201. A pipeline that would form a cycle
