@@ -81,8 +81,19 @@ func TestLibraryKeepsEveryPartOfAMessage(t *testing.T) {
 	}
 	_, err := c.ProduceBatch(ctx, "t", messages, ayder.ToPartition(3))
 	testkit.Must(t, err)
+	var ops []ayder.Op
+	for _, m := range messages {
+		ops = append(ops, ayder.ProduceOp("t", m, ayder.ToPartition(3)))
+	}
+	_, err = c.Atomic(ctx, ops)
+	testkit.Must(t, err)
+	p := c.NewProducer(ctx, "t", ayder.ProducerOptions{Partition: new(3)})
+	for _, m := range messages {
+		testkit.Must(t, p.Send(ctx, m))
+	}
+	testkit.Must(t, p.Close(ctx))
 	next, _ := pulling(t, c.Read(ctx, "t", ayder.Position{Partition: 3}))
-	for i, want := range append(messages, messages...) {
+	for i, want := range slices.Repeat(messages, 4) {
 		got := next().Message
 		if want.Time.IsZero() {
 			got.Time = time.Time{}

@@ -164,9 +164,10 @@ class Producer:
         key: bytes | str | None = None,
         headers: Mapping[str, bytes | str] | None = None,
         delay: float | None = None,
+        ts_ms: int | None = None,
         deadline: float | None = None,
     ) -> None:
-        if rest := self._sender._producing.send(encode(value, key, headers, delay), time_of(deadline)):
+        if rest := self._sender._producing.send(encode(value, key, headers, delay, ts_ms), time_of(deadline)):
             run(rest)
 
     send.__doc__ = Sender.send.__doc__

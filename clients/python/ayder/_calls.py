@@ -127,6 +127,7 @@ class Calls:
         key: bytes | str | None = None,
         headers: Mapping[str, bytes | str] | None = None,
         delay: float | None = None,
+        ts_ms: int | None = None,
         partition: int | None = None,
         idempotency_key: str | None = None,
         deadline: float | None = None,
@@ -136,7 +137,7 @@ class Calls:
         If `idempotency_key` was used before, nothing is stored, and the position says that it is a `duplicate`.
         """
         until = time_of(deadline)
-        batch = [encode(value, key, headers, delay)]
+        batch = [encode(value, key, headers, delay, ts_ms)]
         return (await self._produce(topic, batch, partition, idempotency_key, until))[0]
 
     async def produce_batch(
@@ -152,7 +153,7 @@ class Calls:
         if isinstance(messages, str | bytes | Mapping | Message):
             raise TypeError(f"messages must be a list, not {type(messages).__name__}")
         until = time_of(deadline)
-        batch = [encode(m.value, m.key, m.headers, m.delay) for m in map(to_message, messages)]
+        batch = [encode(m.value, m.key, m.headers, m.delay, m.ts_ms) for m in map(to_message, messages)]
         return await self._produce(topic, batch, partition, idempotency_key, until) if batch else []
 
     async def _produce(

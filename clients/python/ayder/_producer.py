@@ -351,13 +351,14 @@ class Sender:
         key: bytes | str | None = None,
         headers: Mapping[str, bytes | str] | None = None,
         delay: float | None = None,
+        ts_ms: int | None = None,
         deadline: float | None = None,
     ) -> None:
         """Copies a message into a batch, and waits only while the producer is full. The arguments are as in Message.
 
         It raises StoppedError, or UnavailableError if it finds no room in time. This message is then not sent.
         """
-        if rest := self._producing.send(encode(value, key, headers, delay), time_of(deadline)):
+        if rest := self._producing.send(encode(value, key, headers, delay, ts_ms), time_of(deadline)):
             await rest
 
     async def submit(
@@ -367,10 +368,11 @@ class Sender:
         key: bytes | str | None = None,
         headers: Mapping[str, bytes | str] | None = None,
         delay: float | None = None,
+        ts_ms: int | None = None,
         deadline: float | None = None,
     ) -> AsyncSubmission:
         """Is like send, and lets the caller wait for the message's outcome."""
-        producing, message = self._producing, Submitted(encode(value, key, headers, delay))
+        producing, message = self._producing, Submitted(encode(value, key, headers, delay, ts_ms))
         message.result, producing.window.has_results = Result(), True
         if rest := producing.send(message, time_of(deadline)):
             await rest

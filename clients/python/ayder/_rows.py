@@ -7,20 +7,22 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from operator import itemgetter
 
-from ._values import Message, to_base64, to_bytes, to_ms
+from ._values import Message, checked_ts_ms, to_base64, to_bytes, to_ms
 
 HEAD = struct.Struct("<II")  # It has the number of messages, and the size of their keys, values and extras.
-ROW = struct.Struct("<16xIIII")  # The offset and the time come before those three sizes and the flags.
-DELAY = struct.Struct("<Q")
+ROW = struct.Struct("<8xQIIII")  # After the offset come the time, those three sizes and the flags.
+TIME_AT, FLAGS_AT = 8, 28
+DELAY = TIME = struct.Struct("<Q")
 HEADER = struct.Struct("<HI")  # It has the sizes of the name and the value that follow.
 HAS_KEY, IS_NULL, BINARY_EXTRA, HAS_DELIVERY_TIME, HAS_DELAY, SERVER_TIME = 1, 2, 4, 8, 16, 32
 USUAL_FLAGS = BINARY_EXTRA | SERVER_TIME
 NAME_BYTES_MAX, DELAY_MS_MAX = 2**16 - 1, 2**63 - 1  # The layout holds no more. The server refuses much less.
 # JSON needs these around the parts of a message.
-LINE_BYTES, NULL_LINE_BYTES, KEY_BYTES, DELAY_BYTES, HEADERS_BYTES, PAIR_BYTES = 17, 14, 13, 12, 17, 6
+LINE_BYTES, NULL_LINE_BYTES, KEY_BYTES, DELAY_BYTES, TIME_BYTES, HEADERS_BYTES, PAIR_BYTES = 17, 14, 13, 12, 9, 17, 6
 
 # An encoded message is the size of its line, the end of its row, and its data. Limits count that size, so that they
-# hold in plain text too. It is one object because a full producer can queue half a million.
+# hold in plain text too. It is one object because a full producer can queue half a million. For the same
+# reason, only a message with a time of its own has that, before its data.
 Encoded = bytes
 PREFIX, LINE_SIZE = struct.Struct("<IIIII"), struct.Struct("<I")
 ROW_START = bytes(ROW.size - (PREFIX.size - LINE_SIZE.size))
@@ -28,7 +30,11 @@ Pairs = list[tuple[str, bytes]]
 
 
 def encode(
-    value: bytes | str | None, key: bytes | str | None, headers: Mapping[str, bytes | str] | None, delay: float | None
+    value: bytes | str | None,
+    key: bytes | str | None,
+    headers: Mapping[str, bytes | str] | None,
+    delay: float | None,
+    ts_ms: int | None = None,
 ) -> Encoded:
     flags, key_size, extra = USUAL_FLAGS, 0, b""
     if value is None:
@@ -41,6 +47,10 @@ def encode(
         key = key if type(key) is bytes else to_bytes(key, "a key")
         data, key_size, flags = key + data, len(key), flags | HAS_KEY
         size += KEY_BYTES + (key_size + 2) // 3 * 4
+    if ts_ms is not None:
+        ts_ms, flags = checked_ts_ms(ts_ms), flags & ~SERVER_TIME
+        data = TIME.pack(ts_ms) + data
+        size += TIME_BYTES + len(str(ts_ms))
     if delay:
         delay_ms = max(0, min(to_ms(delay) or 0, DELAY_MS_MAX))
         extra, flags = DELAY.pack(delay_ms), flags | HAS_DELAY
@@ -76,15 +86,22 @@ def line_sizes(messages: Sequence[Encoded]) -> tuple[int, ...]:
 def pack(messages: Sequence[Encoded]) -> bytes:
     """There must be at least one."""
     data = list(map(itemgetter(slice(PREFIX.size, None)), messages))
-    rows = ROW_START.join(map(itemgetter(slice(LINE_SIZE.size, PREFIX.size)), messages))
-    return b"".join([HEAD.pack(len(data), sum(map(len, data))), *data, ROW_START, rows])
+    rows = bytearray(ROW_START)
+    rows += ROW_START.join(map(itemgetter(slice(LINE_SIZE.size, PREFIX.size)), messages))
+    if min(all_flags := rows[FLAGS_AT :: ROW.size]) < SERVER_TIME:  # It is the highest flag.
+        for i, flags in enumerate(all_flags):
+            if not flags & SERVER_TIME:
+                at = i * ROW.size + TIME_AT
+                rows[at : at + TIME.size], data[i] = data[i][: TIME.size], data[i][TIME.size :]
+    return b"".join([HEAD.pack(len(data), sum(map(len, data))), *data, rows])
 
 
 def split(batch: bytes, sizes: Iterable[int]) -> Iterator[Encoded]:
     """Undoes `pack`."""
     at = HEAD.size
-    for row, size in zip(_rows_of(batch), sizes, strict=True):
-        yield PREFIX.pack(size, *row) + batch[at : (at := at + sum(row[:3]))]
+    for (ts_ms, *lengths, flags), size in zip(_rows_of(batch), sizes, strict=True):
+        time = b"" if flags & SERVER_TIME else TIME.pack(ts_ms)
+        yield PREFIX.pack(size, *lengths, flags) + time + batch[at : (at := at + sum(lengths))]
 
 
 def _rows_of(batch: bytes) -> Iterator[tuple[int, ...]]:
@@ -102,25 +119,26 @@ def header_pairs(extra: bytes, flags: int) -> Pairs:
     return pairs
 
 
-def _unpack(batch: bytes) -> Iterator[tuple[bytes | None, bytes | None, Pairs, int]]:
-    """Yields each message's value, key, headers and delay in milliseconds."""
+def _unpack(batch: bytes) -> Iterator[tuple[bytes | None, bytes | None, Pairs, int, int | None]]:
+    """Yields each message's value, key, headers, delay in milliseconds and timestamp."""
     at = HEAD.size
-    for key_size, value_size, extra_size, flags in _rows_of(batch):
+    for ts_ms, key_size, value_size, extra_size, flags in _rows_of(batch):
         key = batch[at : (at := at + key_size)] if flags & HAS_KEY else None
         value = None if flags & IS_NULL else batch[at : (at := at + value_size)]
         delay_ms = DELAY.unpack_from(batch, at)[0] if flags & HAS_DELAY else 0
-        yield value, key, header_pairs(batch[at : (at := at + extra_size)], flags) if extra_size else [], delay_ms
+        headers = header_pairs(batch[at : (at := at + extra_size)], flags) if extra_size else []
+        yield value, key, headers, delay_ms, None if flags & SERVER_TIME else ts_ms
 
 
 def messages_in(batch: bytes) -> Iterator[Message]:
-    for value, key, headers, delay_ms in _unpack(batch):
-        yield Message(value, key=key, headers=dict(headers) or None, delay=delay_ms / 1000 or None)
+    for value, key, headers, delay_ms, ts_ms in _unpack(batch):
+        yield Message(value, key=key, headers=dict(headers) or None, delay=delay_ms / 1000 or None, ts_ms=ts_ms)
 
 
 def to_lines(batch: bytes) -> bytes:
     """Returns the same messages as NDJSON, which every server takes."""
     lines = []
-    for value, key, headers, delay_ms in _unpack(batch):
+    for value, key, headers, delay_ms, ts_ms in _unpack(batch):
         line = b'{"null":true' if value is None else b'{"value_b64":"%s"' % b2a_base64(value, newline=False)
         if key is not None:
             line += b',"key_b64":"%s"' % b2a_base64(key, newline=False)
@@ -129,5 +147,7 @@ def to_lines(batch: bytes) -> bytes:
             line += b',"header_pairs":[%s]' % pairs.encode()
         if delay_ms:
             line += b',"delay_ms":%d' % delay_ms
+        if ts_ms is not None:
+            line += b',"ts_ms":%d' % ts_ms
         lines.append(line)
     return b"}\n".join(lines) + b"}"

@@ -2,6 +2,7 @@
 
 import dataclasses
 import json
+import operator
 from base64 import b64decode
 from binascii import b2a_base64
 from collections.abc import Mapping
@@ -22,13 +23,17 @@ RESET_CAUSES = {
 
 @dataclass(frozen=True)
 class Message:
-    """A message to produce. The value None is a tombstone. Queue groups hold it back for `delay` seconds."""
+    """A message to produce. The value None is a tombstone. Queue groups hold it back for `delay` seconds.
+
+    `ts_ms` is its timestamp, in milliseconds since 1970. By default that is when the server stores it.
+    """
 
     value: bytes | str | None
     _: KW_ONLY
     key: bytes | str | None = None
     headers: Mapping[str, bytes | str] | None = None
     delay: float | None = None
+    ts_ms: int | None = None
 
 
 class Position(NamedTuple):
@@ -281,6 +286,17 @@ def to_ms(seconds: float | None) -> int | None:
         raise TypeError(f"a time must be a number of seconds, not {type(seconds).__name__}") from None
 
 
+def checked_ts_ms(ts_ms: int) -> int:
+    """Refuses a float, which is most likely the seconds of time.time()."""
+    try:
+        ts_ms = operator.index(ts_ms)
+    except TypeError:
+        raise TypeError(f"ts_ms must be an int of milliseconds since 1970, not {type(ts_ms).__name__}") from None
+    if not 0 <= ts_ms < 2**63:
+        raise ValueError(f"ts_ms must be from 0 to 2**63 - 1, not {ts_ms}")
+    return ts_ms
+
+
 def to_base64(data: bytes | str, what: str = "a value") -> str:
     return b2a_base64(data if type(data) is bytes else to_bytes(data, what), newline=False).decode()
 
@@ -306,6 +322,8 @@ def envelope_fields(message: Message) -> dict[str, object]:
         line["header_pairs"] = [(name, to_base64(value, f"the header {name}")) for name, value in headers.items()]
     if message.delay:
         line["delay_ms"] = to_ms(message.delay)
+    if message.ts_ms is not None:
+        line["ts_ms"] = checked_ts_ms(message.ts_ms)
     return line
 
 

@@ -95,6 +95,32 @@ class ClientTest(unittest.TestCase):
         self.assertEqual(stored[: len(batch)], stored[len(batch) :])
         self.assertEqual(stored[0]["deliver_at_ms"], 60_000)
 
+    def test_every_way_to_send_sets_a_timestamp(self) -> None:
+        async def send_async() -> None:
+            async with connect_async() as client, client.producer("times") as producer:
+                await producer.send("", key="k", ts_ms=5)
+
+        for _ in range(2):  # The first batch goes as lines, and the second in binary.
+            batch = [ayder.Message("", key="k", ts_ms=ts_ms) for ts_ms in (0, None, HUGE)]
+            self.client.produce_batch("times", batch)
+        self.client.produce("times", "", key="k", ts_ms=1)
+        self.client.atomic([ayder.op.produce("times", ayder.Message("", key="k", ts_ms=ts_ms)) for ts_ms in (0, 2)])
+        with self.client.producer("times") as producer:
+            producer.send("", key="k", ts_ms=3)
+            producer.submit("", key="k", ts_ms=4)
+        asyncio.run(send_async())
+        stored = [record.ts_ms for record in self.client.consume("times", "g", until_end=True)]
+        times = ["now" if abs(ts_ms / 1000 - time.time()) < 3600 else ts_ms for ts_ms in stored]
+        self.assertEqual(times, [0, "now", HUGE, 0, "now", HUGE, 1, 0, 2, 3, 4, 5])
+
+    def test_a_bad_timestamp_is_refused_before_it_is_sent(self) -> None:
+        wrong: list[tuple[Any, type[Exception]]] = [(-1, ValueError), (2**63, ValueError), (time.time(), TypeError)]
+        for ts_ms, error in wrong:
+            with self.assertRaisesRegex(error, "ts_ms must be"):
+                self.client.produce("times", "", ts_ms=ts_ms)
+            with self.assertRaisesRegex(error, "ts_ms must be"):
+                ayder.op.produce("times", ayder.Message("", ts_ms=ts_ms))
+
     def test_a_slow_link_carries_compressed_batches_and_pages(self) -> None:
         async def round_trip() -> list[bytes | None]:
             async with connect_async() as client:

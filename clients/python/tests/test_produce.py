@@ -373,6 +373,8 @@ class FormatTest(Scripted):
         for message in (
             encode(None, "k", None, None),
             encode("a", None, None, 1),
+            encode("a", None, None, None, 0),
+            encode("a", "k", None, 1, 1_700_000_000_123),
             encode("a", None, dict.fromkeys("abcdef", "1"), None),
             encode("", None, {"имя": "", "a-rather-long-name": "12"}, None),
         ):
@@ -537,7 +539,7 @@ class ProducerTest(Scripted):
 
         failures: list[ayder.Failure] = []
         producer, asked = self.begin(on_failure=on_failure)
-        sent = ayder.Message(b"X", key=b"k", headers={"h": b"\xff"}, delay=1.5)
+        sent = ayder.Message(b"X", key=b"k", headers={"h": b"\xff"}, delay=1.5, ts_ms=1_700_000_000_123)
         b, refused, d = producer.submit("b"), producer.submit(**vars(sent)), producer.submit("d")
         stored = ""
         with self.assertLogs("ayder", "ERROR"):

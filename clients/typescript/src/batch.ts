@@ -21,6 +21,7 @@ export class Failure extends AyderError {
   declare readonly key: Uint8Array | null;
   declare readonly headers?: Record<string, Uint8Array>;
   declare readonly delayMs?: number;
+  declare readonly tsMs?: number;
 
   constructor(message: EncodedMessage, cause: Error) {
     super(cause.message, { cause });

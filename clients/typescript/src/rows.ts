@@ -1,5 +1,14 @@
 // The binary layout of batches and pages: a head, each message's key, value and extra, and then a row for each.
-import { type Data, envelopeFields, fitsJSON, headerEntries, type Message, toBytes, wrongType } from "./values.js";
+import {
+  checkedTsMs,
+  type Data,
+  envelopeFields,
+  fitsJSON,
+  headerEntries,
+  type Message,
+  toBytes,
+  wrongType,
+} from "./values.js";
 
 export const headBytes = 8;
 export const rowBytes = 32;
@@ -12,7 +21,8 @@ const [delayBytes, headerHeadBytes] = [8, 6];
 /** The layout holds no more. The server refuses much less. */
 const [nameLengthMax, delayMsMax] = [0xffff / 3, 2 ** 62];
 /** JSON needs these around the parts of a message. */
-const [lineBytes, nullLineBytes, keyBytes, delayFieldBytes, headersBytes, pairBytes] = [17, 14, 13, 12, 18, 8];
+const [lineBytes, nullLineBytes, keyBytes, headersBytes, pairBytes] = [17, 14, 13, 18, 8];
+const [delayFieldBytes, tsFieldBytes] = [12, 9];
 /** Longer text stays text in a line, because base64 would add a third. */
 const shortLengthMax = 4096;
 const [space, quote, backslash, tilde] = [0x20, 0x22, 0x5c, 0x7e];
@@ -52,6 +62,7 @@ export class Row {
   value: Data = "";
   headers?: [Data, Data][];
   delayMs = 0;
+  tsMs?: number;
   /** It is that of its key, value and extra. */
   length = 0;
   /** It is about the size of its line. Limits count this, so that they also hold for plain text. */
@@ -60,11 +71,12 @@ export class Row {
   /** Counting the escapes of a text takes time, so that is done only if its batch `isLimited`. */
   constructor(
     value: Data | null,
-    { key, headers, delayMs }: Omit<Message, "value">,
+    { key, headers, delayMs, tsMs }: Omit<Message, "value">,
     readonly isLimited = false,
   ) {
     // Short values and keys are faster to measure, and for the server to read, in base64, if their lines have no more.
-    const keepsText = !isLimited || value === null || isLong(value) || isLong(key) || Boolean(headers || delayMs);
+    const hasMore = Boolean(headers || delayMs) || tsMs != null;
+    const keepsText = !isLimited || value === null || isLong(value) || isLong(key) || hasMore;
     if (value === null) {
       this.flags |= isNull;
       this.bytes = nullLineBytes;
@@ -80,6 +92,11 @@ export class Row {
       this.flags |= hasDelay;
       this.length += delayBytes;
       this.bytes += delayFieldBytes + String(this.delayMs).length;
+    }
+    if (tsMs != null) {
+      this.tsMs = checkedTsMs(tsMs);
+      this.flags &= ~hasServerTime;
+      this.bytes += tsFieldBytes + String(tsMs).length;
     }
   }
 
@@ -139,6 +156,8 @@ export class Rows {
   /** Message i has its key, value and extra between the four positions from 3i on. */
   readonly #bounds = [headBytes];
   readonly #flags: number[] = [];
+  /** Only the messages with a timestamp of their own have an element. */
+  readonly #timestamps: number[] = [];
   #packed?: Uint8Array<ArrayBuffer>;
 
   static of(messages: readonly Message[]): Rows {
@@ -173,6 +192,7 @@ export class Rows {
     }
     if (row.headers) for (const [name, data] of row.headers) this.#writeHeader(name, data);
     this.#bounds.push(valueAt, extraAt, this.#end);
+    if (row.tsMs !== undefined) this.#timestamps[this.count] = row.tsMs;
     this.#flags.push(row.flags);
   }
 
@@ -218,6 +238,9 @@ export class Rows {
       view.setUint32(at + extraLengthAt, this.#bound(i, 3) - this.#bound(i, 2), true);
       view.setUint16(at + flagsAt, this.#flags[i] as number, true);
     }
+    this.#timestamps.forEach((tsMs, i) => {
+      view.setBigUint64(this.#end + i * rowBytes + tsAt, BigInt(tsMs), true);
+    });
     if (this.#data.length <= spareBytesMax) spare = this.#data;
     this.#data = this.#packed = packed;
     return packed;
@@ -236,6 +259,7 @@ export class Rows {
     const [from, to] = [this.#bound(index, 2), this.#bound(index, 3)];
     if (flags & hasHeaders) message.headers = headersIn(packed.subarray(from, to), flags);
     if (flags & hasDelay) message.delayMs = Number(new DataView(packed.buffer).getBigUint64(from, true));
+    if (!(flags & hasServerTime)) message.tsMs = this.#timestamps[index];
     return message;
   }
 

@@ -16,6 +16,8 @@ export interface Message {
   headers?: Record<string, Data>;
   /** Queue groups hold the message back for this long. */
   delayMs?: number;
+  /** Its timestamp, as from Date.now(). By default that is when the server stores it. */
+  tsMs?: number;
 }
 
 /** Where a message is stored. */
@@ -222,7 +224,13 @@ export function headerEntries(headers: Record<string, Data>): [string, Data][] {
   return Object.keys(headers).map((name) => [name, headers[name] as Data]);
 }
 
-export function envelopeFields({ value, key, headers, delayMs }: Message): Record<string, unknown> {
+export function checkedTsMs(tsMs: number): number {
+  if (typeof tsMs !== "number") throw wrongType("tsMs", "a number of milliseconds since 1970", tsMs);
+  if (Number.isSafeInteger(tsMs) && tsMs >= 0) return tsMs;
+  throw new RangeError(`tsMs must be a whole number from 0 to 2^53 - 1, not ${tsMs}`);
+}
+
+export function envelopeFields({ value, key, headers, delayMs, tsMs }: Message): Record<string, unknown> {
   const fields: Record<string, unknown> = {};
   if (value === null) fields.null = true;
   else if (fitsJSON(value)) fields.value = value;
@@ -233,6 +241,7 @@ export function envelopeFields({ value, key, headers, delayMs }: Message): Recor
     fields.header_pairs = headerEntries(headers).map(([name, data]) => [name, toBase64(data, `the header ${name}`)]);
   }
   if (delayMs) fields.delay_ms = Math.ceil(delayMs);
+  if (tsMs != null) fields.ts_ms = checkedTsMs(tsMs);
   return fields;
 }
 

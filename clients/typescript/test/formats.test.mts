@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { test } from "node:test";
 import zlib from "node:zlib";
-import { Client, type ClientOptions, type Message } from "ayder";
+import { Client, type ClientOptions, type Message, op } from "ayder";
 
 const { AYDER_SERVER = "" } = process.env;
 const options = { token: "dev", timeoutMs: 120_000, retryForMs: 120_000 };
@@ -51,6 +51,32 @@ test("lines and binary batches store the same", async () => {
   const names: string[] = [];
   for await (const { headers } of client.consume("forms", "h", { untilEnd: true })) names.push(...Object.keys(headers));
   assert.deepEqual(names.slice(4), ["raw", 'ä"\ufffd', "__proto__", "war"]);
+});
+
+test("every way to send sets a timestamp", async () => {
+  const { own, formats } = recording();
+  const [key, last] = ["k", Number.MAX_SAFE_INTEGER];
+  const batch = [0, undefined, last].map((tsMs) => ({ value: "", key, tsMs }));
+  for (let i = 0; i < 2; i++) await own.produceBatch("times", batch);
+  assert.equal(formats(), "lines binary");
+  await own.produce("times", "", { key, tsMs: 1 });
+  await own.atomic([0, 2].map((tsMs) => op.produce("times", "", { key, tsMs })));
+  const producer = own.producer("times");
+  await producer.send("", { key, tsMs: 3 });
+  await producer.submit("", { key, tsMs: 4 });
+  await producer.close();
+  const times: unknown[] = [];
+  for await (const { tsMs } of client.consume("times", "g", { untilEnd: true })) {
+    times.push(Math.abs(tsMs - Date.now()) < 3_600_000 ? "now" : tsMs);
+  }
+  assert.deepEqual(times, [0, "now", last, 0, "now", last, 1, 0, 2, 3, 4]);
+});
+
+test("a bad timestamp is refused before it is sent", async () => {
+  for (const tsMs of [-1, 1.5, Number.NaN, 2 ** 53, new Date()] as number[]) {
+    await assert.rejects(client.produce("times", "", { tsMs }), /tsMs must be/);
+    assert.throws(() => op.produce("times", "", { tsMs }), /tsMs must be/);
+  }
 });
 
 test("a refused binary batch goes again as lines, and is stored once", async () => {
@@ -234,7 +260,7 @@ test("every combination of fields counts as its line does", async () => {
   const fields = [null, ...texts, ...texts.map((text) => text.repeat(4097)), randomBytes(2), randomBytes(4097)];
   const rests = [{}, { delayMs: 12 }, { headers: {} }, ...texts.map((text) => ({ headers: { [text]: text, b: "" } }))];
   for (const message of fields.flatMap((value) => fields.map((key) => ({ value, key })))) {
-    for (const rest of rests) {
+    for (const rest of [...rests, { tsMs: 0 }, { tsMs: 1_700_000_000_123 }]) {
       const [row, rows] = [new Row(message.value, { ...message, ...rest }, true), new Rows()];
       rows.add(row);
       const line = `${Buffer.from(rows.toLines())}\n`;
