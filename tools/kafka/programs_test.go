@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -310,43 +309,17 @@ func TestMirrorMakerMovesFromKafka(t *testing.T) {
 	})
 }
 
-// runPostgres starts Debian's PostgreSQL, and returns its port and a function that runs SQL.
-func runPostgres(t *testing.T) (port string, sql func(string)) {
-	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres")
-	if len(found) == 0 {
-		t.Skip("PostgreSQL is not installed")
-	}
-	dir, err := os.MkdirTemp("", "postgres") // Another user could not enter t.TempDir.
-	testkit.Must(t, err)
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	var as []string
-	if os.Getuid() == 0 { // It refuses to run as root.
-		output(t, "", "chown", "postgres", dir)
-		as = []string{"setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups", "--pdeathsig=QUIT"}
-	}
-	tool := func(name string, args ...string) []string {
-		return slices.Concat(as, []string{filepath.Join(filepath.Dir(found[0]), name)}, args)
-	}
-	host, port, _ := net.SplitHostPort(testkit.MustFreeAddr(t))
-	output(t, "", tool("initdb", "-D", dir, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--no-locale", "-N")...)
-	p := start(t, tool("postgres", "-D", dir, "-h", host, "-p", port, "-k", dir, "-c", "wal_level=logical")...)
-	t.Cleanup(p.stop) // A kill would leave its shared memory behind.
-	p.says("ready to accept connections")
-	return port, func(text string) {
-		output(t, "", tool("psql", "-h", host, "-p", port, "-U", "postgres", "-c", text)...)
-	}
-}
-
 func TestDebeziumFollowsATable(t *testing.T) {
 	testkit.LongOnly(t)
 	plugins := installed(t, "debezium")
-	port, sql := runPostgres(t)
+	db := proc.RunPostgreSQL(t, "wal_level=logical")
+	sql := func(text string) { db.SQL(t, "postgres", text) }
 	sql("create table items (id int primary key, name text); insert into items values (1, 'old')")
 	c := runCluster(t)
 	w, changes := c.runWorker(plugins), c.follow("shop.public.items")
 	w.add("shop", map[string]string{
 		"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput",
-		"topic.prefix": "shop", "database.hostname": testkit.Loopback, "database.port": port,
+		"topic.prefix": "shop", "database.hostname": testkit.Loopback, "database.port": db.Port,
 		"database.user": "postgres", "database.dbname": "postgres",
 	})
 	shows := func(want ...string) {
