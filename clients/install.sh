@@ -8,5 +8,5 @@ cmp -s requirements.txt $tools/requirements.txt && exit
 export PIP_QUIET=1 PIP_DISABLE_PIP_VERSION_CHECK=1
 python3 -m venv --clear $tools
 $tools/bin/pip install -r requirements.txt
-$tools/bin/pip download --dest $tools/wheels -c requirements.txt flit_core
+$tools/bin/pip download --dest $tools/wheels -c requirements.txt flit_core 'psycopg[binary]'
 cp requirements.txt $tools

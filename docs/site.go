@@ -87,6 +87,7 @@ func table() []section {
 			guide("schedules", "Schedules"),
 			guide("queries", "SQL queries and joins"),
 			guide("pipelines", "Pipelines"),
+			guide("postgresql", "PostgreSQL"),
 			guide("links", "Links"),
 			guide("tiering", "Tiered storage in S3"),
 			guide("streams", "Durable Streams"),

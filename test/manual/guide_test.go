@@ -45,6 +45,9 @@ func TestGuideWordForWord(t *testing.T) {
 			if len(m.steps) == 0 {
 				t.Skip("it has no commands")
 			}
+			if name == postgresPage {
+				t.Skip("TestRealPostgreSQL follows it")
+			}
 			if name != "docs/guide/quickstart.md" && !*rewrite {
 				testkit.Slow(t)
 			}

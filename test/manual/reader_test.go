@@ -354,7 +354,8 @@ func (n *served) listens(ctx context.Context, addr string) bool {
 // answer counts.
 func (r *pageReader) ask(ctx context.Context, s *step, script string) {
 	asks := strings.Contains(script, "curl ") || strings.Contains(script, "produce.sh") ||
-		strings.Contains(script, "bin/ayder cluster ") || strings.HasSuffix(script, " --status")
+		strings.Contains(script, "bin/ayder cluster ") || strings.HasSuffix(script, " --status") ||
+		strings.HasPrefix(script, "psql -Atc 'SELECT ")
 	changes := strings.Contains(script, " --data") || strings.Contains(script, " -X ")
 	var fault string
 	testkit.Within(testkit.HangGuard, func() bool {
