@@ -19,6 +19,7 @@ extra new-seeds 170
 extra releases 100
 extra old-tests 300
 extra s3 90
+extra postgres 80
 extra routed 150
 extra console 70
 extra clients 70
@@ -44,7 +45,7 @@ release planted-seeds 2400
 # The slow tests of these packages, and those with these words in their names, have extra steps of their own. The
 # other steps leave them out.
 readonly own_step_packages='^ayder/(api/internal/console|test/(clients|compat|manual)|tools/(damagetest|senders|streams))$'
-readonly own_step_tests='RealS3|SQLEngines|OldRelease|LibrariesRunPrograms'
+readonly own_step_tests='RealS3|RealPostgreSQL|SQLEngines|OldRelease|LibrariesRunPrograms'
 
 # The slow tests of whole servers are too many for the step slow. It has those that protect acknowledged writes where
 # the simulation cannot, in real processes and on real disks, those that protect the only copy of evicted messages,
@@ -137,7 +138,7 @@ step_duckdb() {
 step_manual() {
 	need install_kubernetes
 	need install_parquet
-	all_tests ./test/manual
+	all_tests -skip RealPostgreSQL ./test/manual
 }
 
 step_damage() { all_tests ./tools/damagetest; }
@@ -160,6 +161,11 @@ step_s3() {
 	need conda_forge seaweedfs weed seaweedfs
 	need install_parquet
 	tests_named 'RealS3|SQLEngines'
+}
+
+step_postgres() {
+	need debian pg_ctlcluster:postgresql
+	client_tools tests_named RealPostgreSQL
 }
 
 step_routed() { AYDER_TEST_ROUTED=1 all_tests ./api; }
