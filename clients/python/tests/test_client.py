@@ -91,9 +91,10 @@ class ClientTest(unittest.TestCase):
         stored = self.client.request("GET", "/broker/consume/forms/g/0?encoding=b64")["messages"]
         for message in stored:
             message["offset"] %= len(batch)
-            message["deliver_at_ms"] = message.get("deliver_at_ms", message["ts_ms"]) - message.pop("ts_ms")
+            delay_ms = message.pop("deliver_at_ms", message["ts_ms"]) - message.pop("ts_ms")
+            message["minutes"] = round(delay_ms / 60_000)  # The server reads its clock separately for the two times.
         self.assertEqual(stored[: len(batch)], stored[len(batch) :])
-        self.assertEqual(stored[0]["deliver_at_ms"], 60_000)
+        self.assertEqual(stored[0]["minutes"], 1)
 
     def test_every_way_to_send_sets_a_timestamp(self) -> None:
         async def send_async() -> None:
