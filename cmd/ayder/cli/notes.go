@@ -70,6 +70,17 @@ const watchNotes = `It resumes after a lost connection. If it has missed changes
 or restored, and then every key.
 `
 
+const workNotes = `The command inherits the worker's environment, and gets AYDER_JOB_TOPIC, AYDER_JOB_GROUP,
+AYDER_JOB_ID, AYDER_JOB_PARTITION, AYDER_JOB_OFFSET, AYDER_JOB_KEY and AYDER_JOB_ATTEMPT.
+
+The worker waits for a topic that does not exist yet. It also waits for a server that is down,
+without end unless you set --retry. After SIGINT or SIGTERM, jobs that do not succeed go back
+without using an attempt, and the worker exits with 0.
+
+With --idle it exits with 0 even if its group is paused or at a limit. A script that must know
+reads limited from ayder queue describe.
+`
+
 const routesNotes = `The exit code is 0 only if every cluster is ok. The prefix - stands for all other names.
 
 A group, pipeline, schedule or link whose name lacks its topics' prefix needs --cluster, except

@@ -30,7 +30,7 @@ const (
 )
 
 var workCommands = []command{{
-	name: "queue work", args: workArgs, count: [2]int{3, -1}, waits: true, build: queueWork,
+	name: "queue work", args: workArgs, count: [2]int{3, -1}, waits: true, build: queueWork, notes: workNotes,
 	help: "Run a command for each job, with the job as its input; exit status 0 acknowledges it",
 }}
 
