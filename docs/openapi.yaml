@@ -1633,6 +1633,7 @@ paths:
         topic for as long as it exists: a token reaches `shop.billing.dead` only if it reaches `shop`, so the prefix `shop.` does not. One
         with any other name belongs to whom that name says. If the default name is in use and may be another tenant's, the group gets one
         like `shop.billing-5f0c2a9e71d3b846.dead`. To take the existing topic over, name it in `dead_letter_topic`; its pipelines keep running.
+        To choose a dead-letter topic, a token needs `admin` for both topics, and either the same roles for both, or `read` for the source and `write` for the letters.
       x-role: admin
       parameters:
         - $ref: '#/components/parameters/topic'
@@ -2868,6 +2869,8 @@ paths:
         Among patterns, the longest text before the first star wins, then the longest pattern, then the first in the alphabet.
         Exclusions count only between patterns that are otherwise the same.
         The token must administer all names that begin with that text. Up to 4,096 patterns can have limits, and 16 with the same text.
+        Neither `*` nor a pattern applies to keys, durable streams or pipelines' states, or to a compacted topic unless its `retention` is on.
+        A pattern's limits stay when its topics are deleted, and do not move with a topic.
 
         The leader applies the limits every few seconds. `ttl_ms` counts from when a message was written, not from its `ts_ms`.
         For a delayed message it counts from when that is due, and the later messages of its partition stay as long.
@@ -3379,8 +3382,11 @@ paths:
         The returned `url` has an extra parameter, `ticket`, and may be spelled differently. It replaces the caller's token in
         requests with this method, path and query, on any node, until it expires or the token is removed. Tickets work for `GET`
         reads and for writes of messages and keys. Any token can request one, for what it may do itself, and its use counts
-        against that token's limits. `/docs/browsers` says what the holder of one for
-        `/broker/consume` or `/cloudevents` may append to page and to resume.
+        against that token's limits.
+
+        To page and to resume, the holder of a ticket for `/broker/consume` or `/cloudevents` may append `cursor`, `offset`, `from_ts_ms`
+        and, for one partition, `history`. The signed position must stay in the URL. A cursor overrides it. Each of the others replaces only
+        the signed parameter of its name, so add `from_ts_ms=0` to end a search by time. The position of a list or a feed cannot be changed.
 
         The order and the percent escapes of the parameters do not matter, and one named `_` is ignored. HEAD and GET with a ticket
         to post messages get an empty 200, and store nothing. OPTIONS with `WebHook-Request-Origin` gets `WebHook-Allowed-Origin`.
