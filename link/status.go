@@ -1,8 +1,11 @@
 package link
 
 import (
+	"math"
+
 	"ayder/broker"
 	"ayder/engine"
+	"ayder/internal/record"
 )
 
 // Status is a link and how it is doing. Only the leader knows it.
@@ -61,7 +64,30 @@ func (l *link) lagAndLost(known progress) (lag, lost uint64) {
 
 // Needs implements engine.Needs for the links that push t. Each needs the last message that it has copied too, by which
 // it recognises its position.
-func (s *Service) Needs(e *engine.Engine, t *engine.Topic) (all [][]uint64) {
+func (s *Service) Needs(e *engine.Engine, t *engine.Topic) [][]uint64 {
+	all := s.pushed(e, t)
+	for _, offsets := range all {
+		for i := range offsets {
+			offsets[i] -= min(offsets[i], 1)
+		}
+	}
+	return all
+}
+
+// Unsent is the first offset of a partition that some link has yet to push, or the largest number. Only the leader
+// knows how far a link has come. Any goroutine may ask.
+func (s *Service) Unsent(e *engine.Engine, of record.Stream) uint64 {
+	first := uint64(math.MaxUint64)
+	if t := e.TopicByID(of.Topic); t != nil && of.Partition < t.Partitions() {
+		for _, offsets := range s.pushed(e, t) {
+			first = min(first, offsets[of.Partition])
+		}
+	}
+	return first
+}
+
+// pushed returns each partition's next offset, for each link that pushes t. It is 0 while the position is unknown.
+func (s *Service) pushed(e *engine.Engine, t *engine.Topic) (all [][]uint64) {
 	for _, d := range e.Definitions().All() {
 		if d.Kind != Kind || d.Topic != t.Name() || s.linkOf(e, d).Push == "" {
 			continue
@@ -69,9 +95,6 @@ func (s *Service) Needs(e *engine.Engine, t *engine.Topic) (all [][]uint64) {
 		offsets := make([]uint64, t.Partitions())
 		if l := s.linkOf(e, d); l.Source.Topic == t.ID() {
 			copy(offsets, offsetsOf(l.known().positions))
-		}
-		for i := range offsets {
-			offsets[i] -= min(offsets[i], 1)
 		}
 		all = append(all, offsets)
 	}

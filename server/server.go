@@ -128,6 +128,7 @@ func (s *Server) openParts(exposition *metrics.Exposition) (err error) {
 	s.broker = broker.New(s.brokerOptions())
 	s.secrets.tokensChanged = s.broker.TokensChanged
 	s.store.memory.stored, s.store.memory.logIndex = s.storedBytes, s.store.log.IndexBytes
+	s.store.maintenance.Unsent = s.secrets.links.Unsent
 	s.broker.Cache().Limit = s.cacheLimit
 	if router := s.secrets.router; router != nil {
 		if err := router.Attach(s.broker); err != nil {

@@ -387,3 +387,22 @@ func TestARefusedResumeChangesNothing(t *testing.T) {
 	}
 	r.await("diverged")
 }
+
+func TestATombstoneWaitsForTheLinkThatPushesIt(t *testing.T) {
+	r := startLink(t, pushLink)
+	edge := r.edge.machines[0]
+	r.source.must("POST", "/broker/topics/from/compaction", `{"compact":true,"max_lag_ms":60000,"tombstone_ms":60000}`)
+	r.define("")
+	r.send("gone")
+	r.destination.awaitWords("to", "gone")
+	r.offline(func() {
+		r.source.must("POST", "/broker/topics/from/produce?key=gone&null=1", "")
+		r.send("last")
+		passDays(edge.Pass)
+		r.source.awaitWords("from", "gone last") // the value is removed
+	})
+	r.destination.awaitWords("to", "gone gone last")
+	r.await("running 0 0")
+	passDays(edge.Pass)
+	r.source.awaitWords("from", "last")
+}

@@ -13,6 +13,7 @@ import (
 	"ayder/internal/budget"
 	"ayder/internal/clock"
 	"ayder/internal/metrics"
+	"ayder/internal/record"
 	"ayder/raftlog"
 	"ayder/tier"
 )
@@ -24,6 +25,8 @@ type Options struct {
 	Node    Node
 	Cluster Cluster // nil on a single node; not called before Start
 	Tiers   *tier.Service
+
+	Unsent func(*engine.Engine, record.Stream) uint64 // see link.Service.Unsent; may be nil; not called before Start
 
 	FS          aof.FS
 	Dir         string                               // of the log

@@ -20,7 +20,7 @@ import (
 //	clear    below it, no tombstone hides a dead message on this node's disk. Only a scan of this process can tell
 //	cleared  all members were clear up to here, so that no mix of their files brings a deleted key back
 //	horizon  that was the topic's tombstone time ago, so that a reader who got an older message has had time to go on,
-//	         and all pipelines have read that far
+//	         and all pipelines and pushing links have read that far
 //
 // The next scan finds the tombstones below the horizon dead, unless they hide a live value in another partition.
 
@@ -96,8 +96,7 @@ func (m *Maintainer) Cleared(offsets []raftlog.StreamOffset) {
 // tombstonesWantScan moves the horizon, and reports whether a scan would let tombstones take their next step.
 // shrunk says that messages of the topic have left the disk since the last scan.
 func (c *cleaner) tombstonesWantScan(p *partitionState, shrunk bool) bool {
-	if p.Cleared > p.Horizon && c.since(&p.ClearedMs) >= p.policy.TombstoneMs &&
-		c.m.Engine.UnreadByPipelines(p.Stream) >= p.Cleared {
+	if p.Cleared > p.Horizon && c.since(&p.ClearedMs) >= p.policy.TombstoneMs && c.unread(p.Stream) >= p.Cleared {
 		p.Horizon = p.Cleared
 	}
 	clear := c.clear.get(c.m.Log, p.Stream, 0)
@@ -106,6 +105,17 @@ func (c *cleaner) tombstonesWantScan(p *partitionState, shrunk bool) bool {
 		(clear.offset == p.Scanned && p.next > p.Scanned))
 	return p.Tombstone < p.Horizon ||
 		(((blocked && shrunk) || wanted) && c.since(&p.ScannedMs) >= p.policy.TombstoneMs/scansPerTombstoneTime)
+}
+
+// unread is the first offset of a partition that a pipeline or a link still waits for. A follower leaves links out,
+// because it never learns of their progress, and would keep all tombstones.
+func (c *cleaner) unread(s record.Stream) uint64 {
+	m := c.m
+	first := m.Engine.UnreadByPipelines(s)
+	if m.Unsent != nil && (m.Cluster == nil || m.Cluster.Status().Role == raftlog.RoleLeader) {
+		first = min(first, m.Unsent(m.Engine, s))
+	}
+	return first
 }
 
 // worthUnblocking reports whether so many tombstones wait for older messages to go that those should be forced out.
