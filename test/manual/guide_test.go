@@ -108,14 +108,14 @@ var foreign = []string{
 	"--location-trusted", "--max-time", "/etc/ayder/ayder.env", "/data", "sync_interval", "/var/lib/ayder",
 	"forwarded_to", "read_uncommitted", "idempotency_keys", "queue_groups", "jwt_issuer",
 	"restore_time", "restore_index", "commit_each_page", "on_reset", "on_failure", "auto_done", "--compressed",
-	"until_end", "has_journal", "stored_at", "tier_cache", "log_index", "/sys/block/DISK/queue/write_cache",
+	"until_end", "stored_at", "tier_cache", "log_index",
 	"allow_truncated", "arg_min", "arg_max", "key_format", "key_encoding", "key_schema", "key_schema_id", "key_message",
 	"state_expiry", "group_expiry", "string_to_array", "json_array", "json_build_object", "json_agg", "group_concat",
 	"string_agg", "percentile_disc",
 }
 
 // removed are names of the last release that Upgrading tells its readers to give up.
-var removed = []string{"--atomic-commit-is-last", "ayder decompress", "max_blocked"}
+var removed = []string{"--atomic-commit-is-last"}
 
 // TestPagesNameWhatThereIs: the flags, variables, calls, members, error codes, metrics, files and targets that
 // sentences of the guide and the reference name do exist.
