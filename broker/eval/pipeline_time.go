@@ -243,12 +243,15 @@ func (s *pipeSource) followsClock() bool {
 // timeByClock is for a source whose messages the server stamps. A side of a join that has no messages is taken to be
 // like the other only if that has rows without it.
 func (r *Executor) timeByClock(s *pipeSource, needMs int64) (ms, waitMs int64) {
-	likeOther := !s.written && s.clock == nil && r.followsOther(s)
-	if s.previewed || s.writers != nil || (!s.followsClock() && !likeOther) {
+	if s.previewed || s.writers != nil || !r.goesByClock(s) {
 		return noTime, never
 	}
 	ms = r.stampedMs(r.clockMs)
 	return ms, needMs - ms
+}
+
+func (r *Executor) goesByClock(s *pipeSource) bool {
+	return s.followsClock() || (!s.written && s.clock == nil && r.followsOther(s))
 }
 
 // followsOther reports whether a source goes by the clock until its first message, like another with rows of its own.

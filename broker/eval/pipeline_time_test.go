@@ -263,6 +263,19 @@ func TestAClockStepCarriesItsStamp(t *testing.T) {
 	}
 }
 
+// The producers' times may be years old, so naming one of them alone would not say what ends the wait.
+func TestAWaitNamesWhatEndsIt(t *testing.T) {
+	f := newStore(t, 1, "l")
+	s := f.pipeline("p", counting(`"size_ms":1000,"ts_field":"ts","idle_timeout_ms":60000`), "l")
+	f.produceTo("l", 0, `{"ts":1}`)
+	s.drain()
+	s.restart()
+	s.drain()
+	if !strings.Contains(s.waits(), "or its idle timeout") {
+		t.Errorf("it waits for %s", s.waits())
+	}
+}
+
 // A producer sends each partition's batch in turn, or only now and then has one for a partition.
 func TestAMessageWaitsForSilentPartitions(t *testing.T) {
 	f := newStore(t, 8, "l")

@@ -19,6 +19,8 @@ const (
 	waitNothing waitKind = iota
 	waitPartition
 	waitTime
+	waitSilence
+	waitIdle
 	waitAhead
 	waitMessage
 	waitStamps
@@ -35,8 +37,12 @@ func (r *Executor) describeWait(s *pipeSource, needMs int64, blocks, timeMoves b
 		w.kind, w.input = waitWriter, s.slowestWriter
 	case timeMoves && len(s.ahead) > 0 && s.ahead[len(s.ahead)-1] >= needMs:
 		w.kind = waitAhead
-	case timeMoves:
+	case timeMoves && r.goesByClock(s):
 		w.kind = waitTime
+	case timeMoves && s.reachedMs >= needMs:
+		w.kind = waitSilence
+	case timeMoves && r.times.IdleTimeoutMs != nil:
+		w.kind = waitIdle
 	case blocks:
 		w.kind = waitOtherSide
 	case s.written && s.writers == nil && s.clock == nil && s.stamps == 0:
@@ -66,6 +72,12 @@ func (w timeWait) String() string {
 		return fmt.Sprintf("table %q to be loaded", w.input)
 	case waitTime:
 		return fmt.Sprintf("the time of %q to reach %s", w.input, at)
+	case waitSilence:
+		return fmt.Sprintf("the partitions of %q that are behind, until they have been silent for %v",
+			w.input, pipeSilenceMs*time.Millisecond)
+	case waitIdle:
+		return fmt.Sprintf("a message in %q with a time of %s or later, or its idle timeout to move the time that far",
+			w.input, at)
 	case waitAhead:
 		return fmt.Sprintf("the server's clock to reach %s; the times in %q are ahead of it by more than %s",
 			at, w.input, ahead)
