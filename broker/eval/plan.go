@@ -273,8 +273,8 @@ func (p *Plan) Keeps(env *Env, old *Plan) (bool, error) {
 		}
 	}
 	how := `set open_windows to "discard" (--discard-windows)`
-	if p.statement != nil {
-		how = "add WITH (open_windows = 'discard') after INTO and its topic"
+	if p.statement != nil && p.statement.shift == 0 { // a bare SELECT has no place for the option
+		how = "write CREATE OR REPLACE PIPELINE, and add WITH (open_windows = 'discard') after INTO and its topic"
 	}
 	return false, problem.PipelineConflict.With(
 		"the open windows cannot be kept: %v; to drop them, and build the new ones from the log, %s",
