@@ -114,7 +114,7 @@ func dataRoutes() []route {
 		offLoop("POST /broker/join", plain.Join, read, localOrConfirmed,
 			accepts(pTimeout, pConsistency), safe, namesInBody, listsOffsets),
 		offLoop("POST /broker/search", plain.Search, read, localOrConfirmed,
-			accepts(pTimeout, pConsistency), safe, namesInBody, listsOffsets),
+			accepts(pTimeout, pConsistency, pPartial), safe, namesInBody, listsOffsets),
 		offLoop("POST /broker/schemas", plain.RegisterSchema, write, leader, noParams, anyTopic),
 		offLoop("GET /broker/schemas", plain.ListSchemas, read, local, accepts(pConsistency), anyTopic),
 		offLoop("GET /broker/schemas/{schema}", plain.GetSchema, read, local, accepts(pConsistency), anyTopic),

@@ -542,6 +542,7 @@ paths:
       x-role: read
       parameters:
         - $ref: '#/components/parameters/query_timeout_ms'
+        - {name: partial, in: query, description: 'if the tier store cannot be read, stop at each partition''s next evicted message and go on with the other partitions, in place of 503 `tier_unavailable`', schema: {type: boolean, default: false}}
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/max_age_ms'
         - $ref: '#/components/parameters/min_batch_id'
@@ -611,7 +612,8 @@ paths:
                   newer: {type: integer, format: int64, description: 'messages from `to_offsets` on, matching or not'}
                   scanned: {type: integer, format: int64}
                   truncated: {type: boolean, description: part of the requested range has not been searched}
-                  truncated_by: {enum: [limit, output, memory, time]}
+                  truncated_by: {enum: [limit, output, memory, time, store]}
+                  unavailable: {type: integer, format: int64, description: 'with `partial`: messages of the range that were left out because the tier store cannot be read. Matches among them may belong before those that are returned'}
                   limits: {$ref: '#/components/schemas/QueryLimits'}
                   role: {const: follower, description: this node does not lead}
             application/x-ndjson: {schema: {$ref: '#/components/schemas/Progress'}}

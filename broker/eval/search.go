@@ -49,7 +49,17 @@ func (e searchEvaluation) answer(t *Task, w *Worker) (_ []byte, err error) {
 	}
 	s.begin()
 	s.out = append(t.beginAnswer(), `"messages":[`...)
+	if t.Partial { // waiting for the store would use up the time for the local messages
+		s.reader = t.env.Patiently(s.reader, nil)
+	}
 	limit, err := s.run()
+	if t.Partial && errors.Is(err, problem.TierUnavailable) {
+		s.leaveOutEvicted()
+		limit, err = s.run()
+		if s.unavailable > 0 {
+			limit = cmp.Or(limit, "store")
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -82,9 +92,10 @@ type search struct {
 	cursors   []searchCursor // by extent
 	message   query.Message
 
-	out     []byte
-	count   int
-	scanned uint64
+	out         []byte
+	count       int
+	scanned     uint64
+	unavailable uint64 // see leaveOutEvicted
 }
 
 // searchCursor is how far a partition has been searched.
@@ -177,8 +188,9 @@ func (s *search) run() (limit string, err error) {
 		case s.matcher.Stopped() || s.expired():
 			return "time", nil
 		case len(c.hits) > 0:
-			err = s.render(c, c.hits[0].offset)
-			c.hits = c.hits[1:]
+			if err = s.render(c, c.hits[0].offset); err == nil {
+				c.hits = c.hits[1:]
+			}
 		default:
 			err = s.searchChunk(c)
 		}
@@ -188,6 +200,29 @@ func (s *search) run() (limit string, err error) {
 		heap.moved(s.rank(c), c.more())
 	}
 	return "", nil
+}
+
+// leaveOutEvicted ends each partition's search at its next message that only the tier store has, and counts the rest.
+// Matches that are not rendered yet may be evicted ones, so they are searched again.
+func (s *search) leaveOutEvicted() {
+	for i := range s.cursors {
+		c := &s.cursors[i]
+		local := s.engine.LocalFloor(c.progress.stream)
+		from, to := s.covered(c)
+		c.hits, c.progress.next = nil, c.progress.first+to-from
+		if s.backward {
+			low := min(max(c.low, local), from)
+			s.unavailable += low - c.low
+			c.low, c.high = low, from
+			c.reachedMs = math.MaxInt64
+			continue
+		}
+		c.low, c.reachedMs = to, math.MinInt64
+		if to < local {
+			s.unavailable += c.high - to
+			c.high = to
+		}
+	}
 }
 
 func (c *searchCursor) more() bool { return len(c.hits) > 0 || c.low < c.high }

@@ -117,5 +117,8 @@ func (s *search) finish(limit string) []byte {
 		return to
 	})
 	b = fmt.Appendf(b, `,"older":%d,"newer":%d,"scanned":%d`, older, newer, s.scanned)
+	if s.unavailable > 0 {
+		b = jsonscan.AppendUintMember(b, "unavailable", s.unavailable)
+	}
 	return appendTruncated(s.matcher.Fields.AppendMembers(b, ""), limit != "", limit)
 }
