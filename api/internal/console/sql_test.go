@@ -161,3 +161,18 @@ func TestSQLPipeline(t *testing.T) {
 	p.sees("Pipeline cities does not exist.")
 	p.mustBeClean()
 }
+
+func TestSpacesInCellsCanBeSeen(t *testing.T) {
+	p, s := newTab(t), server(t)
+	post(t, s, "/broker/topics/t/produce-ndjson?partition=0", `{"c":"DE"}`+"\n"+`{"c":"DE "}`+"\n"+`{"c":"D  E"}`)
+	const looks = `[...document.querySelectorAll(".results tbody td:last-child > span")]
+		.map((c) => c.innerText + (getComputedStyle(c, "::after").content === "none" ? "" : "<")).join() === "DE,DE <,D  E"`
+	p.open(s.Addr, "dev", "#/sql/t")
+	p.sql("SELECT c FROM t")
+	p.until(looks)
+	p.view("#/queries/t")
+	p.until(`document.querySelector("textarea")?.value.includes("source")`)
+	p.fill("Query or join", `{"source":{"topic":"t"}}`)
+	p.press("Run")
+	p.until(looks)
+}

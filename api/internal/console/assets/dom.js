@@ -39,6 +39,15 @@ export function text(element, value) {
   if (element.textContent !== shown) element.textContent = shown;
 }
 
+// exactly is text for keys and values, in which spaces count. Those at an end could not be seen, so such a text gets
+// quotes, which are not copied with it.
+export function exactly(element, value) {
+  text(element, value);
+  element.classList.add('exact');
+  element.classList.toggle('padded', value !== value.trim());
+  return element;
+}
+
 let labels = 0;
 
 // field is a labelled control. Further nodes stand below it; the last of them may be a hint, which then describes it.

@@ -15,6 +15,9 @@ export function button(label, action, kind = false) {
   return node;
 }
 
+// runButton is the submit button that says Stop while its work runs. The second half of a double click is not meant as that.
+export const runButton = () => h('button', { type: 'submit', class: 'primary', onclick: (e) => e.detail > 1 && e.preventDefault() }, 'Run');
+
 // link leads to the page of one thing in a view.
 export const link = (view, name) => h('a', { href: `#/${view}/${encodeURIComponent(name)}` }, name);
 
@@ -22,6 +25,15 @@ export const link = (view, name) => h('a', { href: `#/${view}/${encodeURICompone
 export const input = (properties) => h('input', { autocomplete: 'off', spellcheck: 'false', ...properties });
 export const nameInput = (properties) => input({ required: true, pattern: '[A-Za-z0-9._\\-]{1,249}', ...properties });
 export const timeInput = () => h('input', { type: 'datetime-local', step: 1, required: true });
+
+// limitInput is {control, value()} for a limit that is shown in a larger unit, such as bytes in MiB. An empty one is 0.
+// The number is shown rounded, and keeps its exact value until it is edited.
+export function limitInput(limit, unit, placeholder) {
+  const inUnits = limit / unit, rounded = Number(inUnits < 1 ? inUnits.toPrecision(3) : inUnits.toFixed(2));
+  const control = h('input', { type: 'number', min: 0, step: 'any', placeholder, value: rounded || '' });
+  const typed = (size) => (control.value > 0 ? Math.max(1, Math.round(control.value * size)) : 0); // 0 would lift the limit
+  return { control, value: (size = unit) => (control.value === control.defaultValue && size === unit ? limit ?? 0 : typed(size)) };
+}
 
 // reveal shows or hides a control with its label. One that is hidden does not keep its form from being sent.
 export function reveal(control, shown) {

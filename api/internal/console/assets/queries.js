@@ -4,7 +4,8 @@ import { h, text, field, select } from './dom.js';
 import { address, call } from './api.js';
 import { Notice, retry } from './poll.js';
 import { form } from './dialog.js';
-import { button, nameInput } from './parts.js';
+import { button, nameInput, runButton } from './parts.js';
+import { Draft } from './drafts.js';
 import { likelyTopic, topicField, useTopic } from './names.js';
 import { examples, joinExample } from './examples.js';
 import { Results } from './results.js';
@@ -12,11 +13,11 @@ import { layOut } from './bytes.js';
 import { count } from './format.js';
 
 const timeoutMs = 600000; // the most that the server allows: there is a button to stop
-let draft = null; // {topic, text} that the user wrote, kept while other views are shown
+const draft = new Draft('query');
 
 export async function show({ main, args, signal, say, remember }) {
   const notice = new Notice();
-  const topic = topicField('Topic', args[1] ?? draft?.topic ?? '');
+  const topic = topicField('Topic', args[1] ?? draft.value?.topic ?? '');
   const choice = select({}, []);
   const editor = h('textarea', { rows: 8, spellcheck: 'false', autocapitalize: 'off', required: true });
   const runner = new Runner(editor, notice, signal);
@@ -34,14 +35,14 @@ export async function show({ main, args, signal, say, remember }) {
   });
   editor.addEventListener('keydown', (e) => e.key === 'Enter' && (e.ctrlKey || e.metaKey) && page.requestSubmit());
   editor.addEventListener('input', () => {
-    draft = { topic: topic.control.value, text: editor.value };
+    draft.set({ topic: topic.control.value, text: editor.value });
     choice.selectedIndex = -1;
   });
 
   let offered = [], looking;
   const take = () => {
     editor.value = layOut(offered[choice.selectedIndex][1]);
-    draft = null;
+    draft.set(null);
   };
   async function offer() {
     const name = topic.control.value;
@@ -52,7 +53,7 @@ export async function show({ main, args, signal, say, remember }) {
       useTopic(name);
       remember({}, address`#/queries/${name}`);
       choice.replaceChildren(...offered.map(([label]) => h('option', {}, label)));
-      if (draft?.topic === name) choice.selectedIndex = -1;
+      if (draft.value?.topic === name) choice.selectedIndex = -1;
       else take();
       const join = await joinExample(name, mine);
       if (!join || mine.aborted) return;
@@ -66,7 +67,7 @@ export async function show({ main, args, signal, say, remember }) {
   }
   choice.addEventListener('change', take);
   topic.control.addEventListener('change', offer);
-  if (draft?.topic === topic.control.value) editor.value = draft.text;
+  if (draft.value?.topic === topic.control.value) editor.value = draft.value.text;
   if (!topic.control.value) topic.control.value = await retry(signal, notice, () => likelyTopic(signal));
   if (topic.control.value) await offer();
 }
@@ -83,7 +84,7 @@ function kindOf(request) {
 class Runner {
   constructor(editor, notice, signal) {
     Object.assign(this, { editor, notice });
-    this.button = h('button', { type: 'submit', class: 'primary' }, 'Run');
+    this.button = runButton();
     this.words = h('p', { class: 'summary' });
     this.progress = h('progress', { max: 1, hidden: true, 'aria-label': 'Query progress' });
     this.status = h('div', { class: 'status' }, this.words, this.progress);

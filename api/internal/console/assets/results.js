@@ -1,6 +1,6 @@
 // The answer to a query or a join: what was read, a chart if there are windows, and tables.
 
-import { h, field, select, Table } from './dom.js';
+import { h, exactly, field, select, Table, updating } from './dom.js';
 import { TimeChart, seriesMax } from './chart.js';
 import { isExact, toNumber } from './bytes.js';
 import { count, dateTime, micros, plural, sum, wrongTypes } from './format.js';
@@ -86,7 +86,11 @@ function table(caption, lists) {
   const names = [...new Set(lists.flatMap((list) => list.map(([name]) => name)))];
   const columns = names.slice(0, columnsMax).map((name) => {
     const example = rows.find((r) => r.values.get(name) != null)?.values.get(name);
-    return { name: name || '""', num: typeof example === 'number' || isExact(example), text: (r) => shown(r.values.get(name)) };
+    const node = () => {
+      const cell = h('span');
+      return updating(cell, (r) => exactly(cell, shown(r.values.get(name))));
+    };
+    return { name: name || '""', num: typeof example === 'number' || isExact(example), node };
   });
   const t = new Table(caption, [{ name: 'Row', text: (r) => count(r.i + 1) }, ...columns], (r) => r.i, 'Nothing matches.');
   t.update(rows);

@@ -22,8 +22,11 @@ export function renew(refused) {
   return ask(refused ? 'The server does not accept this token. It may have been changed or mistyped.' : '');
 }
 
+// forget also drops the drafts and names that were typed with the token.
 export function forget() {
-  sessionStorage.removeItem(place);
+  for (const name of Object.keys(sessionStorage)) {
+    if (name.startsWith('ayder.')) sessionStorage.removeItem(name);
+  }
 }
 
 function open(reason, resolve) {

@@ -5,7 +5,8 @@ import { address, call } from './api.js';
 import { Notice, retry } from './poll.js';
 import { likelyTopic, useTopic } from './names.js';
 import { SQLResult } from './sqlresult.js';
-import { button } from './parts.js';
+import { button, runButton } from './parts.js';
+import { Draft } from './drafts.js';
 import { save } from './message.js';
 import { count } from './format.js';
 
@@ -13,9 +14,9 @@ const timeoutMs = 600000; // the most that the server allows: there is a button 
 const shownBytes = 8 << 20; // of rows; a download has them all
 // It matches only statements that change nothing. One that it misses, as behind a nested comment, counts as a change.
 const beginsAsQuery = /^([\s(]|--[^\r\n]*[\r\n]|\/\*[^*]*[^*/]\*\/)*(select|with)\b/i;
-let draft = null; // {topic, text} that the user wrote, kept while other views are shown
+const draft = new Draft('sql');
 
-export async function show({ main, args, params, signal, say }) {
+export async function show({ main, args, params, signal, say, remember }) {
   const editor = h('textarea', { rows: 8, spellcheck: 'false', autocapitalize: 'off' });
   const runner = new Runner(editor, signal, say);
   const page = h('form', { class: 'panel', 'aria-label': 'SQL' },
@@ -34,9 +35,10 @@ export async function show({ main, args, params, signal, say }) {
     if (!e.repeat) runner.run();
   });
 
-  let topic = args[1] || draft?.topic;
+  let topic = args[1] || draft.value?.topic;
   editor.addEventListener('input', () => {
-    draft = { topic, text: editor.value };
+    draft.set({ topic, text: editor.value });
+    if (location.hash.includes('?')) remember({}); // or a reload would bring the current rows back
     editor.ariaInvalid = null;
   });
   if (args[1] && params.rows === 'current') {
@@ -45,8 +47,8 @@ export async function show({ main, args, params, signal, say }) {
     await runner.run();
     return;
   }
-  if (draft && draft.topic === topic) {
-    editor.value = draft.text;
+  if (draft.value && draft.value.topic === topic) {
+    editor.value = draft.value.text;
     return;
   }
   topic ||= await retry(signal, runner.notice, () => likelyTopic(signal));
@@ -73,7 +75,7 @@ class Runner {
   constructor(editor, signal, say) {
     Object.assign(this, { editor, say });
     this.notice = new Notice();
-    this.button = h('button', { type: 'submit', class: 'primary' }, 'Run');
+    this.button = runButton();
     this.words = h('p', { class: 'summary' });
     this.progress = h('progress', { max: 1, hidden: true, 'aria-label': 'Query progress' });
     this.spoken = h('p', { class: 'unseen', role: 'status' }); // the outcome, without the progress before it

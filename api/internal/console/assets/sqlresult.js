@@ -1,6 +1,6 @@
 // The result of a SELECT: what may be wrong with it, what was read, and its rows, a page at a time.
 
-import { h, text, badge, field, Table, updating } from './dom.js';
+import { h, text, badge, exactly, field, Table, updating } from './dom.js';
 import { button, Facts } from './parts.js';
 import { isExact } from './bytes.js';
 import { limits, shown } from './results.js';
@@ -56,8 +56,8 @@ function column(name, rows) {
     const cell = h('span');
     return updating(cell, ({ row }) => {
       const value = valueIn(row, name);
-      cell.className = value === null ? 'null' : '';
-      text(cell, value === null ? 'NULL' : isExact(value) ? value.rawJSON : shown(value));
+      cell.classList.toggle('null', value === null);
+      exactly(cell, value === null ? 'NULL' : isExact(value) ? value.rawJSON : shown(value));
     });
   };
   return { name: name || '""', num: example && isNumber(example[name]), node };
