@@ -48,6 +48,7 @@ class MessageList {
   constructor(say) {
     this.say = say;
     this.notice = new Notice();
+    this.leftOut = h('p', { class: 'notice info', hidden: true });
     this.state = h('p', { class: 'summary', id: 'messages-state' });
     this.voice = h('p', { class: 'unseen', role: 'status' }); // the state changes too often to be read out
     this.progress = h('progress', { max: 1, hidden: true, 'aria-label': 'Search progress' });
@@ -59,7 +60,7 @@ class MessageList {
     this.lines = new Lines('Messages', messageHeadings);
     // A message that somebody reads must not move away.
     for (const event of ['focusin', 'click']) this.lines.list.addEventListener(event, () => this.job?.live && this.stop());
-    this.nodes = [this.notice.node, h('div', { class: 'toolbar' }, h('div', { class: 'status' }, this.state, this.progress), this.actions), this.voice, this.lines.node];
+    this.nodes = [this.notice.node, this.leftOut, h('div', { class: 'toolbar' }, h('div', { class: 'status' }, this.state, this.progress), this.actions), this.voice, this.lines.node];
   }
 
   // begin starts a new search; start finds its first page's place.
@@ -167,6 +168,8 @@ class MessageList {
     this.older.ariaDisabled = !page?.older;
     this.save.ariaDisabled = !page?.messages.length;
     this.state.classList.toggle('live', !!job?.live);
+    this.leftOut.hidden = !page?.unavailable;
+    if (page?.unavailable) text(this.leftOut, `The tier store could not be read, so this leaves out ${plural(page.unavailable, 'message')}. Search again once it is back.`);
     if (!page) return text(this.state, job ? 'Loading…' : '');
     const n = page.messages.length, filtered = this.request.filter.length > 0;
     if (job?.slow) return text(this.state, `Searching: ${plural(n, 'match', 'matches')} in ${count(span(page))} of ${count(span(page) + left)} messages.`);

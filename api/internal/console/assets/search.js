@@ -1,5 +1,5 @@
 // Finding messages. A page holds every match between two sets of offsets, so it can be continued at either end:
-// {messages, from, to, older, newer, topicID, unusable, warning}. Its messages are newest first.
+// {messages, from, to, older, newer, topicID, unusable, warning, unavailable}. Its messages are newest first.
 
 import { post } from './api.js';
 
@@ -18,11 +18,11 @@ export async function collect(request, { order, from, to }, signal, onStep = () 
   for (let timeout = stepMs; ;) {
     const limit = pageMessages - (page?.messages.length ?? 0);
     const answer = await search({ ...request, order, from_offsets: from, to_offsets: to, limit, value_bytes: previewBytes },
-      { query: { timeout_ms: timeout }, silenceMs: timeout + 7000, signal });
+      { query: { timeout_ms: timeout, partial: true }, silenceMs: timeout + 7000, signal });
     const part = {
       messages: order === 'newest' ? answer.messages : answer.messages.reverse(),
       from: answer.from_offsets, to: answer.to_offsets, older: answer.older, newer: answer.newer, topicID: answer.topic_id,
-      unusable: !!answer.unusable, warning: answer.warnings?.[0],
+      unusable: !!answer.unusable, warning: answer.warnings?.[0], unavailable: answer.unavailable ?? 0,
     };
     if (!page) page = part;
     else page = order === 'newest' ? joined(page, part) : joined(part, page);
@@ -40,7 +40,8 @@ export const touch = (newer, older) => Object.entries(newer.from).every(([p, fro
 // joined is two pages that touch, as one.
 export function joined(newer, older) {
   const unusable = newer.unusable || older.unusable, warning = newer.warning ?? older.warning;
-  return { ...newer, unusable, warning, messages: [...newer.messages, ...older.messages], from: { ...newer.from, ...older.from }, older: older.older };
+  const unavailable = Math.max(newer.unavailable, older.unavailable); // both count up to the same end
+  return { ...newer, unusable, warning, unavailable, messages: [...newer.messages, ...older.messages], from: { ...newer.from, ...older.from }, older: older.older };
 }
 
 // trimmed is a page without its oldest messages.
