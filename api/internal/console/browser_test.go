@@ -205,6 +205,17 @@ func (p *tab) press(label string) {
 	})()`, quoted(label)))
 }
 
+// doubleClick uses the mouse on the first element of a selector.
+func (p *tab) doubleClick(selector string) {
+	p.Helper()
+	var at struct{ X, Y float64 }
+	box := p.ask(`JSON.stringify(document.querySelector(` + quoted(selector) + `).getBoundingClientRect())`)
+	testkit.Must(p, json.Unmarshal([]byte(box), &at))
+	p.do(chromedp.MouseClickXY(at.X+8, at.Y+8), chromedp.MouseClickXY(at.X+8, at.Y+8, chromedp.ClickCount(2)))
+}
+
+func (p *tab) reload() { p.Helper(); p.do(chromedp.Reload()) }
+
 // fill sets the control with a label, as typing does.
 func (p *tab) fill(label, value string) {
 	p.Helper()

@@ -1,7 +1,6 @@
 package console_test
 
 import (
-	"net/http"
 	"strings"
 	"syscall"
 	"testing"
@@ -9,7 +8,6 @@ import (
 	"ayder/server/servertest"
 	"ayder/test/testkit"
 	"ayder/test/testkit/proc"
-	"ayder/test/testkit/reverseproxy"
 )
 
 // How the console gets to its server, and what it does when it cannot.
@@ -50,13 +48,7 @@ func TestReadsNameTheLastWrite(t *testing.T) {
 func TestUnderAPrefix(t *testing.T) {
 	p, s := newTab(t), server(t)
 	furnish(t, s)
-	proxy := reverseproxy.Start(t, s.Addr, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
-		if !strings.HasPrefix(r.URL.Path, "/tools/ayder/") {
-			t.Errorf("%s was asked for", r.URL)
-		}
-		http.StripPrefix("/tools/ayder", server).ServeHTTP(w, r)
-	})
-	root := proxy + "/tools/ayder/"
+	root := "http://" + prefixed(t, s.Addr) + "/"
 	p.do(navigate(root))
 	p.fill("Token", "dev")
 	p.press("Sign in")

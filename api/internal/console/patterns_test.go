@@ -11,6 +11,8 @@ func TestPatternsInTheConsole(t *testing.T) {
 	p.sees("o.* (o.a, o.b)")
 	p.run(`location.hash = "#/groups/g"`)
 	p.sees("Reads the topics that match o.*")
+	p.press("Reset offsets")
+	p.until(`document.querySelector("dialog select")?.value === "o.*"`)
 
 	p.run(`location.hash = "#/topics"`)
 	p.press("Retention by pattern")

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"ayder/server/servertest"
+	"ayder/test/testkit"
 )
 
 // deadLetter makes the queue jobs/mail: one message was rejected, one is in flight, and one waits.
@@ -87,5 +88,19 @@ func TestAQueueAtALimit(t *testing.T) {
 	s.SetMemoryFull(false)
 	p.press("Queues")
 	p.column("Queues", 6, "active")
+	p.mustBeClean()
+}
+
+func TestANewDeadLetterAppearsInTheOpenList(t *testing.T) {
+	p, s := newTab(t), server(t)
+	deadLetter(t, s)
+	p.open(s.Addr, "dev", "#/queues/jobs/mail")
+	p.fill("Show", "dead")
+	p.sees("Retry")
+	var taken struct{ Messages []struct{ Receipt string } }
+	r := s.Connect(t).MustDo(t, "POST", "/broker/queues/jobs/mail/take", "")
+	testkit.Must(t, r.JSON(&taken))
+	post(t, s, "/broker/queues/jobs/mail/reject", `{"receipts":[`+quoted(taken.Messages[0].Receipt)+`]}`)
+	p.column("Jobs", 0, "jobs.mail.dead/0/0 jobs.mail.dead/0/1")
 	p.mustBeClean()
 }

@@ -23,7 +23,7 @@ func (p *tab) column(caption string, index int, cells string) {
 }
 
 // mustSay wants a part in the server's answer.
-func mustSay(t *testing.T, s *servertest.Server, target, part string) {
+func mustSay(t *testing.T, s node, target, part string) {
 	t.Helper()
 	if r, err := s.Connect(t).Get(target); err != nil || !strings.Contains(string(r.Body), part) {
 		t.Errorf("%s lacks %s: %s %v", target, part, r.Body, err)

@@ -39,7 +39,7 @@ export function withQuery(path, query = {}) {
 
 // Only the leader knows a group's members or how a pipeline is doing, so these reads ask for its answer. Searches and
 // queries need only the log, and stay on this node. The status of a push or of tiering always comes from the leader.
-const leaderKnows = /^\/(kv\/|broker\/(topics(?!\/.+\/tier$)|groups|pipelines|schemas|queues(?!\/.+\/.+\/push$)))/;
+const leaderKnows = /^\/(kv\/|broker\/(topics(?!\/.+\/tier$)|groups|pipelines|retention|schemas|queues(?!\/.+\/.+\/push$)))/;
 let ownCopy = false; // the leader cannot be asked through this node
 
 // leaderTrouble finds out whether a node in that role gets the leader's answers. It returns the failure, or null.
@@ -48,6 +48,15 @@ export async function leaderTrouble(role, silenceMs) {
   const failed = role && role !== 'leader' ? await ask().then(() => null, (e) => e) : null;
   ownCopy = failed !== null && (failed.status < 400 || failed.status >= 500);
   return ownCopy ? failed : null;
+}
+
+// fromLeader runs reads that a change depends on, for which this node's own copy may be too old.
+export async function fromLeader(read) {
+  ownCopy = false;
+  const answer = await read();
+  if (!ownCopy) return answer;
+  if ((await leaderTrouble('follower'))?.code === 'redirect_to_leader') throw await elsewhere('POST', {});
+  throw new Failure(503, 'no_leader', 'Nothing was changed: this node cannot reach a leader.');
 }
 
 // A console is about one cluster, and says so in every call. A group then opens where it is listed, whatever its name,

@@ -1,6 +1,6 @@
 // The frame of the console: which view is shown, what the node says of itself, the theme, signing out.
 //
-// A view is a module with a function show({main, args, params, signal, say, remember}). It builds its page in main once
+// A view is a module with a function show({main, args, rawArgs, params, signal, say, remember}). It builds its page in main once
 // and keeps it up to date until signal is aborted, which happens when another view is chosen. The address is
 // #/view/argument…?parameters.
 
@@ -48,8 +48,8 @@ function say(message) {
 
 function route() {
   const [path, query] = location.hash.replace(/^#\/?/, '').replace(/^tail\b/, 'messages').split('?'); // old bookmarks say tail
-  const args = path.split('/').map(decode);
-  return { view: views.find(([name]) => name === args[0]) ?? views[0], args, params: Object.fromEntries(new URLSearchParams(query)) };
+  const rawArgs = path.split('/'), args = rawArgs.map(decode);
+  return { view: views.find(([name]) => name === args[0]) ?? views[0], args, rawArgs, params: Object.fromEntries(new URLSearchParams(query)) };
 }
 
 // remember puts a view's state into the address, without showing the view anew.
@@ -69,7 +69,7 @@ function decode(part) {
 async function show(arriving) {
   current.abort();
   const { signal } = current = new AbortController();
-  const { view: [name, title, view], args, params } = route();
+  const { view: [name, title, view], args, rawArgs, params } = route();
   document.title = visible(`${[...args.slice(1).filter(Boolean), title].join(' · ')} – Ayder`);
   for (const link of nav.querySelectorAll('a')) {
     if (link.dataset.view === name) link.setAttribute('aria-current', 'page');
@@ -80,7 +80,7 @@ async function show(arriving) {
   main.replaceChildren();
   main.dataset.view = name || 'overview';
   try {
-    const showing = view.show({ main, args, params, signal, say, remember });
+    const showing = view.show({ main, args, rawArgs, params, signal, say, remember });
     if (!arriving) headline();
     await showing;
   } catch (e) {

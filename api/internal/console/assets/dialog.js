@@ -10,10 +10,14 @@ let dialogs = 0;
 //
 // cost says what the action will do, as {says, plan}, and is asked again after every change of a field. The form cannot
 // be sent before it has answered, and submit gets the plan that was shown.
-export function form({ title, content, action, danger = false, cost, submit }) {
+//
+// check runs right before submit, and fails if the thing is no longer as the dialog has shown it: see actions.js.
+export function form({ title, content, action, danger = false, cost, check, submit }) {
+  if (document.querySelector('dialog[open]:not(.sign-in)')) return Promise.resolve(); // a double click asks twice
   return new Promise((resolve) => {
     const id = `dialog-${++dialogs}`;
     const notice = new Notice();
+    notice.node.classList.add('by-line');
     const button = h('button', { type: 'submit', class: danger ? 'danger' : 'primary' }, action);
     const cancel = h('button', { type: 'button', onclick: () => dialog.close() }, 'Cancel');
     const told = cost && h('div', { class: 'cost', role: 'status' });
@@ -48,7 +52,10 @@ export function form({ title, content, action, danger = false, cost, submit }) {
       if (button.disabled) return;
       update({ sending: true });
       try {
-        result = await submit(plan);
+        const shown = plan; // a field may change during the check
+        await check?.(shown);
+        if (!dialog.open) return; // with its view
+        result = await submit(shown);
         dialog.close();
       } catch (error) {
         notice.clear();
@@ -69,14 +76,18 @@ export function form({ title, content, action, danger = false, cost, submit }) {
 }
 
 // confirm asks before something is destroyed; the user types its name.
-export function confirm({ title, text, name, action, submit }) {
+export function confirm({ title, text, name, action, check, submit }) {
   const typed = h('input', { autocomplete: 'off', spellcheck: 'false' });
   return form({
     title, action, danger: true,
     content: [h('p', { class: 'cost' }, text), field(`Type ${name} to confirm`, typed)],
-    submit() {
-      if (visible(typed.value) !== visible(name)) throw new Error(`That is not ${name}.`);
-      return submit();
+    check() {
+      if (asLabelled(typed.value) !== asLabelled(name)) throw new Error(`That is not ${name}.`);
+      return check?.();
     },
+    submit,
   });
 }
+
+// A label shows any run of white space as one space, and a line break cannot be typed.
+const asLabelled = (name) => visible(name).replace(/\s+/g, ' ').trim();

@@ -40,6 +40,9 @@ export function duration(ms, digits = 3) {
   return `${whole.format(ms)} ms`;
 }
 
+// exactLimits are a time and a size limit without rounding, so that any change of them shows.
+export const exactLimits = (ms, size) => `${ms ? `${count(ms)} ms` : 'no time limit'}, ${size ? `${count(size)} bytes` : 'no size limit'}`;
+
 const two = (n) => String(n).padStart(2, '0');
 
 // clock is the time of the day, to the millisecond.

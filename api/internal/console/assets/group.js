@@ -3,47 +3,42 @@
 import { h, text, Table, updating } from './dom.js';
 import { address, call, get } from './api.js';
 import { Notice, poll } from './poll.js';
+import { actor } from './actions.js';
 import { confirm } from './dialog.js';
 import { button, crumb, head, link, panel, Tile, tileRow } from './parts.js';
 import { TimeChart } from './chart.js';
 import { noteLag } from './lag.js';
 import { search } from './search.js';
-import { membersBlock, position, removeTopic, reset } from './reset.js';
+import { membersBlock, offsetFacts, patternsOf, position, removeTopic, reset } from './reset.js';
 import { count, duration, isTime, plural, rate, sum } from './format.js';
 
 const paceMs = 30000; // over which the pace of reading is measured
 
-export async function showGroup({ main, signal, say }, name) {
-  const notice = new Notice(), patterns = h('p', { hidden: true });
+export async function showGroup(context, name) {
+  const { main, signal } = context;
+  const notice = new Notice({ ofOneThing: true }), patterns = h('p', { hidden: true });
   const tiles = { lag: new Tile('Lag'), lost: new Tile('Lost'), age: new Tile('Next message'), pace: new Tile('Reading'), members: new Tile('Members') };
   const chart = new TimeChart(signal, 190);
   const partitions = partitionTable(), members = memberTable();
-  let group, reads = [];
-  const resetButton = button('Reset offsets', async () => {
-    if (!await reset(group)) return;
-    say(`The offsets of ${name} are reset.`);
+  let reads = [];
+  const act = actor(context, notice, describe, () => {
     reads = [];
-    await refresh().catch(() => {}); // the next poll tells
+    return refresh();
   });
-  const removeButton = button('Remove a topic', async () => {
-    if (!await removeTopic(group)) return;
-    say('Its offsets in that topic are deleted.');
-    reads = [];
-    await refresh().catch(() => {}); // the next poll tells
-  });
-  const deleteButton = button('Delete', () => remove(group, say), 'danger');
+  const resetButton = button('Reset offsets', act(reset)), removeButton = button('Remove a topic', act(removeTopic));
+  const deleteButton = button('Delete', act(remove), 'danger');
   resetButton.disabled = removeButton.disabled = deleteButton.disabled = true;
   main.append(crumb('Groups', '#/groups'), head(name, resetButton, removeButton, deleteButton), patterns, notice.node, tileRow(tiles),
     panel('Lag since this tab was opened', chart.node), panel('Partitions, the worst first', partitions.node), panel('Members', members.node));
 
-  async function refresh() {
-    group = await get(address`/broker/groups/${name}`, { query: { whole_topics: 1 }, signal });
-    const globs = group.patterns ?? [...new Set(group.members.map((m) => m.pattern).filter(Boolean))];
+  async function describe() {
+    const group = await get(address`/broker/groups/${name}`, { query: { whole_topics: 1 }, signal });
+    const globs = patternsOf(group);
     patterns.hidden = !globs.length;
     text(patterns, `Reads the topics that match ${globs.join(' or ')}`);
     resetButton.disabled = removeButton.disabled = !group.partitions.length;
     deleteButton.disabled = false;
-    const worstFirst = group.partitions.toSorted((a, b) => b.lag - a.lag), worst = worstFirst[0];
+    const worstFirst = byLag(group), worst = worstFirst[0];
     const course = noteLag(group);
     reads = [...reads.filter(([at]) => at > Date.now() - paceMs), [Date.now(), sum(group.partitions, position)]];
     tiles.lag.set(count(group.lag), `${group.lag === 1 ? 'message' : 'messages'} behind${group.truncated ? ', in its first partitions' : ''}`);
@@ -53,10 +48,17 @@ export async function showGroup({ main, signal, say }, name) {
     chart.draw([{ name: 'Lag', points: course }], `Lag went from ${count(course[0][1])} to ${count(group.lag)} messages.`);
     partitions.update(worstFirst.map((p) => ({ ...p, most: worst.lag || 1 })));
     members.update(group.members);
+    return group;
+  }
+
+  async function refresh() {
+    const [worst] = byLag(await describe());
     tiles.age.set(...await nextMessage(worst, signal));
   }
   poll(signal, notice, refresh);
 }
+
+const byLag = (group) => group.partitions.toSorted((a, b) => b.lag - a.lag);
 
 // pace is how fast a group commits, from pairs of a time and the sum of its positions.
 function pace(reads, lag) {
@@ -123,16 +125,16 @@ function places(list) {
   return list.length > placesShown ? `${shown} and ${count(list.length - placesShown)} more` : shown;
 }
 
-async function remove(group, say) {
+async function remove({ now: group, unchanged }) {
   const committed = group.partitions.filter((p) => p.committed_offset !== null);
   const read = sum(committed, (p) => position(p) - p.earliest_offset);
   const gone = await confirm({
     title: 'Delete this group?', name: group.group, action: 'Delete the group',
     text: `Its offsets in ${plural(committed.length, 'partition')} will be forgotten. A consumer that comes back under this name starts at the oldest message, `
       + `and reads ${plural(read, 'message')} again. ${membersBlock(group)}`,
+    check: unchanged((g) => offsetFacts(g.partitions)),
     submit: () => call('DELETE', address`/broker/groups/${group.group}`),
   });
-  if (!gone) return;
-  location.hash = '#/groups';
-  say(`Group ${group.group} is deleted.`);
+  if (gone) location.hash = '#/groups';
+  return gone && `Group ${group.group} is deleted.`;
 }

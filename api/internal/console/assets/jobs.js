@@ -2,21 +2,27 @@
 
 import { h, field, Table } from './dom.js';
 import { address, get, post, withQuery } from './api.js';
+import { sameAs } from './actions.js';
 import { form } from './dialog.js';
 import { button, panel } from './parts.js';
 import { count, moment } from './format.js';
 
 const states = { leased: 'In flight', delayed: 'Delayed', dead: 'Dead letters' };
+const pageJobs = 20;
 const name = (j) => `${j.topic}/${j.partition}/${j.offset}`;
 
 // act makes the handler of a button from a dialog.
 export function jobList(path, signal, notice, act) {
-  let after, next;
+  let after, next, loadedAt; // the queue's counts when the list was loaded
   const turn = (to) => { after = to; load().catch((error) => notice.show(error)); };
   const state = h('select', { onchange: () => turn() }, Object.entries(states).map(([value, label]) => h('option', { value }, label)));
   const more = button('Next page', () => turn(next));
+  // A dead letter that somebody has given back is a living job again, which its dialog must not cancel.
+  const stillDead = (j) => sameAs({ jobs: [j] }, () => get(withQuery(`${path}/jobs`, { state: 'dead', after, limit: pageJobs }), { signal }),
+    ({ jobs }) => ({ [`The job ${name(j)}`]: jobs.some((other) => name(other) === name(j)) ? 'dead' : 'no longer a dead letter' }));
   const ask = (j, verb, action, says, done) => button(action, act(() => form({
     title: `${action} ${name(j)}?`, action: `Yes, ${action.toLowerCase()}`, danger: verb === 'cancel', cost: () => ({ says: [says] }),
+    check: j.state === 'dead' ? stillDead(j) : undefined,
     submit: async () => { await post(`${path}/${verb}`, { topic: j.topic, partition: j.partition, offset: j.offset }); return done; },
   })), 'small');
   const table = new Table('Jobs', [
@@ -30,7 +36,7 @@ export function jobList(path, signal, notice, act) {
   more.hidden = true;
 
   async function load() {
-    const asked = { state: state.value, after, limit: 20 };
+    const asked = { state: state.value, after, limit: pageJobs };
     const page = await get(withQuery(`${path}/jobs`, asked), { signal });
     if (asked.state !== state.value || asked.after !== after) return;
     table.update(page.jobs);
@@ -38,7 +44,11 @@ export function jobList(path, signal, notice, act) {
   }
   return {
     node: panel('Jobs', field('Show', state), table.node, h('div', { class: 'actions' }, button('First page', () => turn()), more)),
-    // The server searches its log for the other states, so they are loaded only when somebody has acted.
-    refresh: (acted) => (acted || state.value === 'leased') && load(),
+    // The server searches its log for jobs that are not in flight, so those are loaded only when the counts show a change.
+    async refresh({ delayed, dead_letters: dead, totals }, acted) {
+      const counts = { delayed: `${delayed} ${totals.retried}`, dead: `${dead} ${totals.dead}` }[state.value];
+      if (acted || !counts || counts !== loadedAt) await load();
+      loadedAt = counts;
+    },
   };
 }

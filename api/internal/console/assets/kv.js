@@ -1,11 +1,13 @@
 // The key-value browser. It lists a namespace by prefix, a page at a time, and shows one key with its value. An edit
 // succeeds only if the key has not changed since it was shown (cas). An integer can also be incremented, whatever it is by then.
 
-import { h, text, field, select, Table } from './dom.js';
+import { h, text, exactly, field, select, Table } from './dom.js';
 import { address, call, get } from './api.js';
-import { Notice } from './poll.js';
+import { Notice, pause } from './poll.js';
+import { actor } from './actions.js';
 import { confirm, form } from './dialog.js';
-import { asText, fromBase64, hex, layOut, percentEncoded } from './bytes.js';
+import { button, Facts } from './parts.js';
+import { asText, fromBase64, fromHex, hex, layOut, percentEncoded } from './bytes.js';
 import { valueView } from './value.js';
 import { bytes, count, duration } from './format.js';
 
@@ -14,33 +16,35 @@ const remembered = 'ayder.namespaces';
 
 export async function show(context) {
   const [, namespace, key] = context.args;
-  return key === undefined ? showList(context, namespace ?? '') : showKey(context, namespace, key);
+  return key === undefined ? showList(context, namespace ?? '') : showKey(context, namespace, keyInAddress(key, context.rawArgs[2]));
 }
 
 // Keys are bytes. In addresses, and as names of rows, they stand percent-encoded.
 const encoded = (k) => (k.key !== undefined ? encodeURIComponent(k.key) : percentEncoded(fromBase64(k.key_b64)));
 const readable = (k) => k.key ?? `0x ${hex(fromBase64(k.key_b64))}`;
-// A key that is not text cannot be decoded by the router, which then hands it on as it stands.
-const pathOf = (namespace, key) => `/kv/${encodeURIComponent(namespace)}/${isEscaped(key) ? key : encodeURIComponent(key)}`;
 
-function isEscaped(key) {
-  if (!/^(%[0-9a-f]{2})+$/.test(key)) return false;
-  try {
-    decodeURIComponent(key);
-    return false; // text that looks like it
-  } catch {
-    return true;
-  }
+// keyInAddress is a key as a list has it. The router hands on as it stands what it cannot decode as text.
+function keyInAddress(key, raw) {
+  if (key !== raw || !/^(%[0-9a-f]{2})+$/i.test(raw)) return { key };
+  return { key_b64: btoa(String.fromCharCode(...fromHex(raw.replaceAll('%', '')))) };
 }
 
-async function showList({ main, signal, say }, namespace) {
+// An expiry is a time of Date.now, or null.
+const expiryOf = ({ ttl_ms }) => (ttl_ms === null ? null : Date.now() + ttl_ms);
+const timeLeft = (expiry) => (expiry === null ? 'never' : expiry > Date.now() ? duration(expiry - Date.now(), 2) : 'expired');
+
+async function everySecond(signal, draw) {
+  for (; !signal.aborted; await pause(1000, signal)) draw();
+}
+
+async function showList({ main, signal, say, remember: keepInAddress }, namespace) {
   const notice = new Notice();
   const known = recall();
   const ns = h('input', { required: true, list: 'namespaces', value: namespace || known[0] || '', autocomplete: 'off', spellcheck: 'false' });
   const prefix = h('input', { autocomplete: 'off', spellcheck: 'false', placeholder: 'all keys' });
   const controls = h('form', { class: 'panel controls' }, field('Namespace', ns), field('Prefix', prefix),
     h('div', { class: 'actions' }, h('button', { type: 'submit', class: 'primary' }, 'Show'),
-      h('button', { type: 'button', onclick: () => put({ namespace: ns.value, say, done: load }) }, 'Put a key')),
+      button('Put a key', putAndShow)),
     h('datalist', { id: 'namespaces' }, known.map((n) => h('option', { value: n }))));
   const summary = h('p', { class: 'summary', role: 'status' });
   const table = keyTable();
@@ -57,9 +61,10 @@ async function showList({ main, signal, say }, namespace) {
     try {
       const page = await get(address`/kv/${listed}`, { query: { prefix: prefix.value, limit: pageKeys, after }, signal: mine });
       remember(listed);
+      keepInAddress({}, address`#/kv/${listed}`);
       text(summary, `${page.count === 1 ? '1 key' : `${count(page.count)} keys`}${after || page.truncated ? ' on this page' : ''}`);
       table.node.hidden = false;
-      table.update(page.keys.map((k) => ({ ...k, href: address`#/kv/${listed}/` + encoded(k) })));
+      table.update(page.keys.map((k) => ({ ...k, expiry: expiryOf(k), href: address`#/kv/${listed}/` + encoded(k) })));
       next.hidden = !page.truncated || page.next_after === undefined;
       next.onclick = () => load(page.next_after);
       first.hidden = !after;
@@ -67,6 +72,17 @@ async function showList({ main, signal, say }, namespace) {
       if (!mine.aborted) notice.show(e);
     }
   }
+  async function putAndShow() {
+    const written = await put({ namespace: ns.value });
+    if (!written) return;
+    say(written.news);
+    ns.value = written.namespace;
+    await load();
+    if (table.all?.some((k) => k.key === written.key)) return;
+    prefix.value = written.key; // it is on a later page, or has another prefix
+    await load();
+  }
+  everySecond(signal, () => table.all && table.update(table.all));
   first.onclick = () => load();
   controls.addEventListener('submit', (e) => {
     e.preventDefault();
@@ -77,10 +93,10 @@ async function showList({ main, signal, say }, namespace) {
 
 function keyTable() {
   return new Table('Keys', [
-    { name: 'Key', node: (k) => h('a', { href: k.href }, readable(k)) },
+    { name: 'Key', node: (k) => exactly(h('a', { href: k.href }), readable(k)) },
     { name: 'Uncompressed size', num: true, text: (k) => bytes(k.size) },
     { name: 'CAS', num: true, text: (k) => count(k.cas) },
-    { name: 'Expires in', text: (k) => (k.ttl_ms === null ? 'never' : duration(k.ttl_ms)) },
+    { name: 'Expires in', text: (k) => timeLeft(k.expiry) },
   ], (k) => k.href, 'There is no such key.');
 }
 
@@ -90,43 +106,35 @@ function remember(namespace) {
   sessionStorage.setItem(remembered, JSON.stringify([namespace, ...recall().filter((n) => n !== namespace)].slice(0, 20)));
 }
 
-async function showKey({ main, signal, say }, namespace, key) {
-  const notice = new Notice();
+async function showKey(context, namespace, k) {
+  const { main, signal, say } = context;
+  const notice = new Notice({ ofOneThing: true }), facts = new Facts();
   const shown = h('section', { class: 'panel', 'aria-label': 'Value' });
-  const list = `#/kv/${encodeURIComponent(namespace)}`;
-  const path = pathOf(namespace, key);
+  const key = readable(k), list = address`#/kv/${namespace}`, path = address`/kv/${namespace}/` + encoded(k);
   let entry = null;
-  const edit = h('button', { type: 'button', class: 'primary', disabled: true, onclick: () => put({ namespace, key, path, entry, say, done: load }) }, 'Change');
-  const add = h('button', { type: 'button', hidden: true, onclick: () => increment({ key, path, say, done: load }) }, 'Increment');
-  const gone = h('button', { type: 'button', class: 'danger', disabled: true, onclick: () => remove({ key, path, entry, say, list }) }, 'Delete');
+  const act = actor(context, notice, load, () => load().catch((e) => signal.aborted || notice.show(e)));
+  const edit = button('Change', act(async ({ now }) => (await put({ namespace, key, path, entry: now }))?.news), 'primary');
+  const add = button('Increment', act(() => increment({ key, path })));
+  const gone = button('Delete', () => remove({ key, path, entry, say, list }), 'danger');
+  add.hidden = edit.disabled = gone.disabled = true;
   main.append(h('p', { class: 'crumb' }, h('a', { href: '#/kv' }, 'Keys'), ' / ', h('a', { href: list }, namespace)),
-    h('div', { class: 'head' }, h('h1', {}, key), h('div', { class: 'actions' }, edit, add, gone)), notice.node, shown);
+    h('div', { class: 'head' }, exactly(h('h1'), key), h('div', { class: 'actions' }, edit, add, gone)), notice.node, shown);
   async function load() {
+    const [value, meta] = await Promise.all([get(path, { signal }), get(`${path}/meta`, { signal })]);
+    entry = { base64: value.value, cas: value.cas, history: value.history, expiry: expiryOf(meta) };
     notice.clear();
-    try {
-      const [value, meta] = await Promise.all([get(path, { signal }), get(`${path}/meta`, { signal })]);
-      entry = { base64: value.value, cas: value.cas, history: value.history, ttl: meta.ttl_ms };
-      showValue(shown, entry, meta.size);
-    } catch (e) {
-      if (signal.aborted) return;
-      shown.replaceChildren();
-      notice.show(e);
-    }
-    edit.disabled = gone.disabled = entry === null;
-    add.hidden = entry === null || !/^\s*[+-]?\d+\s*$/.test(atob(entry.base64));
+    facts.update({ 'Uncompressed size': bytes(meta.size), CAS: count(entry.cas), 'Expires in': timeLeft(entry.expiry) });
+    shown.replaceChildren(facts.node, ...valueView({ base64: entry.base64 }));
+    edit.disabled = gone.disabled = false;
+    add.hidden = !/^\s*[+-]?\d+\s*$/.test(atob(entry.base64));
+    return entry;
   }
-  await load();
+  everySecond(signal, () => entry && facts.update({ 'Expires in': timeLeft(entry.expiry) }));
+  await load().catch((e) => signal.aborted || notice.show(e));
 }
 
-function showValue(section, { base64, cas, ttl }, size) {
-  const facts = [['Uncompressed size', bytes(size)], ['CAS', count(cas)], ['Expires in', ttl === null ? 'never' : duration(ttl)]];
-  section.replaceChildren(
-    h('dl', { class: 'facts' }, facts.map(([name, v]) => h('div', {}, h('dt', {}, name), h('dd', {}, v)))),
-    ...valueView({ base64 }));
-}
-
-// put asks for a value and writes it: a new key, or entry, the one that is shown.
-async function put({ namespace, key, path, entry, say, done }) {
+// put asks for a value and writes it: a new key, or entry, the one that is shown. It resolves to {namespace, key, news}.
+async function put({ namespace, key, path, entry }) {
   const stored = entry ? asText(fromBase64(entry.base64)) : '';
   const content = stored?.includes('\r') ? null : stored; // a textarea would change the line ends
   const inputs = {
@@ -134,7 +142,7 @@ async function put({ namespace, key, path, entry, say, done }) {
     key: h('input', { required: true, autocomplete: 'off', spellcheck: 'false' }),
     encoding: select({}, [['text', 'text'], ['base64', 'base64']]),
     value: h('textarea', { rows: 8, spellcheck: 'false' }),
-    ttl: h('input', { type: 'number', min: 0, step: 'any', placeholder: 'never', value: entry?.ttl ? Math.ceil(entry.ttl / 1000) : '' }),
+    ttl: h('input', { type: 'number', min: 0, step: 'any', placeholder: 'never', value: entry?.expiry ? Math.max(1, Math.ceil((entry.expiry - Date.now()) / 1000)) : '' }),
     guard: select({}, entry ? [['cas', `only if it is unchanged (CAS ${entry.cas})`], ['any', 'whatever it is now']]
       : [['new', 'only if it does not exist'], ['any', 'whatever it is now']]),
   };
@@ -146,9 +154,7 @@ async function put({ namespace, key, path, entry, say, done }) {
       field('Expires in (seconds)', inputs.ttl), field('Write', inputs.guard)].flat().filter(Boolean),
     submit: () => write(path ?? address`/kv/${inputs.namespace.value}/${inputs.key.value}`, inputs, entry),
   });
-  if (!got) return;
-  say(`Written; its CAS is now ${got.data.cas}.`);
-  await done();
+  return got && { namespace: inputs.namespace.value, key: inputs.key.value, news: `Written; its CAS is now ${got.data.cas}.` };
 }
 
 async function write(path, { encoding, value, ttl, guard }, entry) {
@@ -161,30 +167,30 @@ async function write(path, { encoding, value, ttl, guard }, entry) {
     }
   }
   const condition = { cas: { cas: entry?.cas, history: entry?.history }, new: { cas: 0 }, any: {} }[guard.value];
-  return inWords(() => call('PUT', path, { query: { ...condition, ttl_ms: ttl.value ? Math.round(Number(ttl.value) * 1000) : undefined }, body }));
+  // A time that was not edited stays the same moment, however long the dialog was open.
+  const ms = ttl.value === ttl.defaultValue && entry?.expiry ? Math.max(1, entry.expiry - Date.now()) : ttl.value && Math.round(ttl.value * 1000);
+  return inWords(() => call('PUT', path, { query: { ...condition, ttl_ms: ms }, body }), entry);
 }
 
 // The dialog stays open if the answer is lost. Its idempotency key makes it safe to send the same amount again.
-async function increment({ key, path, say, done }) {
+async function increment({ key, path }) {
   const by = h('input', { required: true, value: '1', pattern: '-?[0-9]+', title: 'A whole number, which may be negative', autocomplete: 'off' });
   const id = crypto.getRandomValues(new Uint32Array(4)).join('-');
   const got = await form({
     title: `Increment ${key}`, action: 'Add', content: [field('Amount', by)],
     submit: () => call('PATCH', path, { query: { increment: by.value, idempotency_key: `console-${id}:${by.value}` }, exact: true }),
   });
-  if (!got) return;
-  say(`Added; the sum is ${layOut(got.data.value)}.`);
-  await done();
+  return got && `Added; the sum is ${layOut(got.data.value)}.`;
 }
 
-// inWords says what a conflict means.
-async function inWords(change) {
+// inWords says what a conflict means for the entry that was shown, or without one for a new key.
+async function inWords(change, entry) {
   try {
     return await change();
   } catch (e) {
     if (e.code === 'cas_mismatch') {
-      e.message = e.fields.current ? `The key was changed in the meantime: its CAS is ${e.fields.current} now. Nothing was written.`
-        : 'The key no longer exists. Nothing was written.';
+      const changed = e.fields.current ? `was changed in the meantime: its CAS is ${e.fields.current} now` : 'no longer exists';
+      e.message = `The key ${entry ? changed : 'already exists'}. Nothing was written.`;
     }
     throw e;
   }
@@ -193,7 +199,7 @@ async function inWords(change) {
 async function remove({ key, path, entry, say, list }) {
   const gone = await confirm({
     title: 'Delete this key?', name: key, action: 'Delete the key', text: 'It is deleted only if nobody has changed it since it was shown.',
-    submit: () => inWords(() => call('DELETE', path, { query: { cas: entry.cas, history: entry.history } })),
+    submit: () => inWords(() => call('DELETE', path, { query: { cas: entry.cas, history: entry.history } }), entry),
   });
   if (!gone) return;
   location.hash = list;

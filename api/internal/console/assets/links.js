@@ -3,66 +3,76 @@
 import { field, h, text } from './dom.js';
 import { address, call, get } from './api.js';
 import { Notice, poll } from './poll.js';
+import { actor } from './actions.js';
 import { confirm, form } from './dialog.js';
 import { button, crumb, Facts, head, input, panel } from './parts.js';
 import { count, moment } from './format.js';
 
 const stopped = (l) => l.state === 'blocked' || l.state === 'diverged';
+const isHeld = (l) => l.paused || stopped(l);
 const dismissible = (l) => l.warning?.includes('A resume clears this') ?? false;
+const pathOf = ({ name }) => address`/broker/links/${name}`;
+const endsOf = (l) => ({ From: l.push ?? `${l.pull} on ${l.remote}`, Into: l.push ? `${l.into} on ${l.remote}` : l.into, 'Key prefix': l.key_prefix ?? 'none' });
 
-export function showLink({ main, signal, say }, name) {
-  const path = address`/broker/links/${name}`;
-  const notice = new Notice(), facts = new Facts();
-  let now = {};
-  const toggle = button('Pause', () => (toggle.textContent === 'Pause' ? pause(path) : resume(path, now)));
-  const dismisser = button('Dismiss warning', () => dismiss(path, now));
+// A resume ends a pause, a stop and a lasting warning, all at once. So it must find the ones that were shown.
+const resumedFacts = (l) => ({
+  ...endsOf(l), 'The state': stopped(l) ? `${l.state}: ${l.reason}` : l.paused ? 'paused' : 'not paused', 'The warning': dismissible(l) ? l.warning : undefined,
+});
+
+export function showLink(context, name) {
+  const { main, signal } = context;
+  const notice = new Notice({ ofOneThing: true }), facts = new Facts(), act = actor(context, notice, refresh);
+  const toggle = button('Pause', act((opened) => (isHeld(opened.now) ? resume : pause)(opened)));
+  const dismisser = button('Dismiss warning', act((opened) => (isHeld(opened.now) ? resume : dismiss)(opened)));
   dismisser.hidden = true;
-  main.append(crumb('Runners', '#/runners'), head(name, dismisser, toggle, button('Delete', () => remove(path, name, say), 'danger')), notice.node, panel('Link', facts.node));
-  poll(signal, notice, async () => {
-    now = await get(path, { signal });
+  main.append(crumb('Runners', '#/runners'), head(name, dismisser, toggle, button('Delete', act(remove), 'danger')), notice.node, panel('Link', facts.node));
+  poll(signal, notice, refresh);
+
+  async function refresh() {
+    const now = await get(pathOf({ name }), { signal });
     facts.update({
-      State: now.reason && now.state !== 'paused' ? `${now.state}: ${now.reason}` : now.state,
-      Warning: now.warning ?? 'none',
-      From: now.push ?? `${now.pull} on ${now.remote}`, Into: now.push ? `${now.into} on ${now.remote}` : now.into, 'Key prefix': now.key_prefix ?? 'none',
+      State: now.reason && now.state !== 'paused' ? `${now.state}: ${now.reason}` : now.state, Warning: now.warning ?? 'none', ...endsOf(now),
       Lag: count(now.lag), Lost: count(now.lost), 'Last contact': now.last_contact_ms ? moment(now.last_contact_ms) : 'none',
     });
-    text(toggle, now.paused || stopped(now) ? 'Resume' : 'Pause');
-    dismisser.hidden = !dismissible(now) || now.paused || stopped(now);
-  });
+    text(toggle, isHeld(now) ? 'Resume' : 'Pause');
+    dismisser.hidden = !dismissible(now) || isHeld(now);
+    return now;
+  }
 }
 
-function pause(path) {
-  return form({
+async function pause({ now, unchanged }) {
+  const { remote, push, pull, into, key_prefix } = now;
+  return await form({
     title: 'Pause this link?', action: 'Pause the link', content: [h('p', {}, 'Messages wait in their topic, for as long as its retention keeps them.')],
-    async submit() {
-      const { remote, push, pull, into, key_prefix } = await get(path);
-      return call('PUT', path, { body: JSON.stringify({ remote, push, pull, into, key_prefix, paused: true }) });
-    },
-  });
+    check: unchanged(endsOf),
+    submit: () => call('PUT', pathOf(now), { body: JSON.stringify({ remote, push, pull, into, key_prefix, paused: true }) }),
+  }) && `Link ${now.name} is paused.`;
 }
 
-function dismiss(path, l) {
-  return form({
-    title: 'Dismiss this warning?', action: 'Dismiss the warning', content: [h('p', {}, l.warning)],
-    submit: () => call('POST', `${path}/resume`, { body: '{}' }),
-  });
+async function dismiss({ now, unchanged }) {
+  return await form({
+    title: 'Dismiss this warning?', action: 'Dismiss the warning', content: [h('p', {}, now.warning)],
+    check: unchanged(resumedFacts),
+    submit: () => call('POST', `${pathOf(now)}/resume`, { body: '{}' }),
+  }) && 'The warning is dismissed.';
 }
 
-function resume(path, l) {
+async function resume({ now: l, unchanged }) {
   const offset = input({ type: 'number', min: 0, required: l.state === 'diverged' });
-  return form({
+  return await form({
     title: 'Resume this link?', action: 'Resume the link',
     content: stopped(l) ? [h('p', {}, l.reason), field('From offset', offset, 'In the source. "ayder link resume" also takes a time.')] : [h('p', {}, `It goes on where it was${dismissible(l) ? ', and its warning is dismissed' : ''}.`)],
-    submit: () => call('POST', `${path}/resume`, { body: JSON.stringify(offset.value ? { offset: Number(offset.value) } : {}) }),
-  });
+    check: unchanged(resumedFacts),
+    submit: () => call('POST', `${pathOf(l)}/resume`, { body: JSON.stringify(offset.value ? { offset: Number(offset.value) } : {}) }),
+  }) && `Link ${l.name} is resumed.`;
 }
 
-async function remove(path, name, say) {
+async function remove({ now, unchanged }) {
   const gone = await confirm({
-    title: 'Delete this link?', name, action: 'Delete the link',
-    text: 'The messages that it has copied stay. Its topic no longer keeps any for it.', submit: () => call('DELETE', path),
+    title: 'Delete this link?', name: now.name, action: 'Delete the link', text: 'The messages that it has copied stay. Its topic no longer keeps any for it.',
+    check: unchanged(endsOf),
+    submit: () => call('DELETE', pathOf(now)),
   });
-  if (!gone) return;
-  location.hash = '#/runners';
-  say(`Link ${name} is deleted.`);
+  if (gone) location.hash = '#/runners';
+  return gone && `Link ${now.name} is deleted.`;
 }

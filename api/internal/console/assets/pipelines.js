@@ -3,6 +3,7 @@
 import { field, h, select, text, Table } from './dom.js';
 import { address, call, get } from './api.js';
 import { Notice, poll } from './poll.js';
+import { actor } from './actions.js';
 import { confirm, form } from './dialog.js';
 import { button, crumb, Facts, head, link, linkButton, panel, stateBadge, Tile, tileRow } from './parts.js';
 import { layOut } from './bytes.js';
@@ -36,16 +37,17 @@ async function showList({ main, signal }) {
     { name: 'Lag', num: true, text: (p) => count(p.lag) },
     { name: 'Rows', num: true, text: (p) => count(p.rows) },
     { name: 'Errors', text: (p) => trouble(p) || (p.skipped === null ? 'unknown' : 'none') },
-  ], (p) => p.id, 'There is no pipeline yet. Write a query, and keep it running.');
-  main.append(head('Pipelines', linkButton('Write a query', '#/queries')), notice.node, table.node);
+  ], (p) => p.id, 'There is no pipeline yet. Write one in SQL, with CREATE PIPELINE.');
+  main.append(head('Pipelines', linkButton('Write a query', '#/sql')), notice.node, table.node);
   poll(signal, notice, async () => {
     const { pipelines } = await get('/broker/pipelines', { signal });
     table.update(pipelines.sort((a, b) => (b.state === 'failed') - (a.state === 'failed')));
   });
 }
 
-async function showPipeline({ main, signal, say }, name) {
-  const notice = new Notice();
+async function showPipeline(context, name) {
+  const { main, signal } = context;
+  const notice = new Notice({ ofOneThing: true });
   const tiles = { state: new Tile('State'), lag: new Tile('Lag', true), rows: new Tile('Rows written', true) };
   const errors = h('p', { class: 'notice info', hidden: true });
   const facts = new Facts(), definition = h('pre'), output = linkButton('Show its rows', '#/messages');
@@ -71,18 +73,15 @@ async function showPipeline({ main, signal, say }, name) {
   const omitted = h('p', { class: 'note' }), ignoredOmitted = h('p', { class: 'note' });
   const ignoredPanel = panel('Ignored topics', ignored.node, ignoredOmitted);
   ignoredPanel.hidden = true;
-  const path = address`/broker/pipelines/${name}`;
-  let now;
-  const act = (change) => async () => {
-    const said = now && await change(path, now);
-    if (said) say(`Pipeline ${name} is ${said}.`);
-  };
-  const toggle = button('Pause', act((...args) => (isStopped(now) ? resume : pause)(...args)));
+  const act = actor(context, notice, refresh);
+  const toggle = button('Pause', act((opened) => (isStopped(opened.now) ? resume : pause)(opened)));
   main.append(crumb('Pipelines', '#/pipelines'),
-    head(name, output, toggle, button('Change', act(replace)), button('Delete', () => remove(name, say), 'danger')), notice.node, errors, warnings,
+    head(name, output, toggle, button('Change', act(replace)), button('Delete', act(remove), 'danger')), notice.node, errors, warnings,
     tileRow(tiles), panel('Definition', definition, facts.node), tablesPanel, panel('Positions', positions.node, omitted), ignoredPanel);
-  poll(signal, notice, async () => {
-    const p = now = await get(path, { exact: true, signal });
+  poll(signal, notice, refresh);
+
+  async function refresh() {
+    const p = await get(pathOf({ name }), { exact: true, signal });
     tiles.state.set(p.state, p.waiting_for ? `waiting for: ${p.waiting_for}` : '');
     text(toggle, isStopped(p) ? 'Resume' : 'Pause');
     tiles.lag.set(count(p.lag), 'messages still to read');
@@ -97,7 +96,7 @@ async function showPipeline({ main, signal, say }, name) {
       'Dead letters': p.spec.dead_letter_topic ?? 'none', Watermark: p.watermark_ms == null ? 'none' : dateTime(p.watermark_ms),
       Memory: bytes(p.memory_bytes), 'Uncompressed state': bytes(p.state_bytes),
     });
-    text(definition, p.spec.sql ? statementOf(p.spec) : layOut(p.spec.query ?? p.spec.join));
+    text(definition, definitionOf(p.spec));
     text(warnings, (p.warnings ?? []).filter((w) => !p.input_changes?.includes(w)).map((w) => `Warning: ${w}`).join('\n'));
     warnings.hidden = !warnings.textContent;
     tables.update((p.tables ?? []).map((t, place) => ({ ...t, place })));
@@ -108,57 +107,71 @@ async function showPipeline({ main, signal, say }, name) {
     ignored.update(p.ignored ?? []);
     text(ignoredOmitted, p.ignored_omitted ? `It also ignores ${plural(p.ignored_omitted, 'other topic')}.` : '');
     ignoredPanel.hidden = !p.ignored?.length;
-  });
+    return p;
+  }
 }
 
 const byName = (counts = {}) => Object.entries(counts).map(([name, n]) => `${name}: ${count(n)}`).join(', ') || 'none';
 
 const statementOf = ({ sql, params = [] }) => [sql, ...params.map((value, i) => `-- $${i + 1} = ${JSON.stringify(value)}`)].join('\n');
 
+const definitionOf = (spec) => (spec.sql ? statementOf(spec) : layOut(spec.query ?? spec.join));
+
 const isStopped = (p) => p.state === 'paused' || p.state === 'failed';
 
-async function pause(path) {
+const pathOf = ({ name }) => address`/broker/pipelines/${name}`;
+
+const factsOf = ({ id, spec }) => ({ id, 'The definition': definitionOf(spec), 'The dead-letter topic': spec.dead_letter_topic });
+
+async function pause({ now, unchanged }) {
   return await form({
     title: 'Pause this pipeline?', action: 'Pause the pipeline',
     content: [h('p', {}, 'It keeps its position and open windows. Messages wait in their topics, for as long as retention keeps them.')],
-    submit: () => call('POST', `${path}/pause`),
-  }) && 'paused';
+    check: unchanged(factsOf),
+    submit: () => call('POST', `${pathOf(now)}/pause`),
+  }) && `Pipeline ${now.name} is paused.`;
 }
 
-async function resume(path, p) {
+async function resume({ now, unchanged }) {
   const skip = select({}, [['retry', 'Try it again'], ['skip', 'Skip it']]);
   return await form({
     title: 'Resume this pipeline?', action: 'Resume the pipeline',
-    content: [h('p', {}, 'It goes on from where it stopped.'), p.can_skip ? field('The message that has failed it', skip) : ''],
-    submit: () => call('POST', `${path}/resume`, { body: JSON.stringify({ skip_message: skip.value === 'skip' }) }),
-  }) && 'resumed';
+    content: [h('p', {}, 'It goes on from where it stopped.'), now.can_skip && field('The message that has failed it', skip, now.reason)],
+    check: unchanged((p) => ({ ...factsOf(p), 'The state': p.state === 'failed' ? `failed: ${p.reason}` : p.state })),
+    submit: () => call('POST', `${pathOf(now)}/resume`, { body: JSON.stringify({ skip_message: skip.value === 'skip' }) }),
+  }) && `Pipeline ${now.name} is resumed.`;
 }
 
-async function replace(path, { spec }) {
-  const kind = spec.query ? 'query' : 'join';
+const isBareSelect = (sql) => /^[\s(]*(select|with)\b/i.test(sql.replace(/--.*|\/\*[^]*?\*\//g, ' '));
+
+async function replace({ now, unchanged }) {
+  const { spec } = now, kind = spec.query ? 'query' : 'join';
   const editor = h('textarea', { rows: 12, spellcheck: 'false', autocapitalize: 'off', required: true });
   editor.value = spec.sql ?? layOut(spec[kind]);
-  const windows = select({}, [['keep', 'Keep them'], ['discard', 'Discard them, and build the new ones from the log']]);
+  const windows = select({}, [['', spec.sql ? 'Keep them, unless the statement discards them' : 'Keep them'], ['discard', 'Discard them, and build the new ones from the log']]);
+  function body() {
+    const choice = { open_windows: windows.value || undefined };
+    // A CREATE PIPELINE names its own topics, and the old ones would contradict an edit of them.
+    if (spec.sql) return JSON.stringify({ ...(isBareSelect(editor.value) ? spec : { params: spec.params }), sql: editor.value, ...choice });
+    JSON.parse(editor.value); // The text itself is sent, so that its numbers keep their digits.
+    return `{"${kind}":${editor.value},${JSON.stringify({ ...spec, [kind]: undefined, ...choice }).slice(1)}`;
+  }
   return await form({
     title: 'Change this pipeline', action: 'Replace the definition',
     content: [h('p', {}, 'It goes on from where it is, and repeats no rows. Its input must stay the same.'),
       field(spec.sql ? 'The statement' : `The ${kind}`, editor), field('Open windows', windows)],
-    submit() {
-      if (spec.sql) return call('PUT', path, { body: JSON.stringify({ ...spec, sql: editor.value, open_windows: windows.value }) });
-      JSON.parse(editor.value); // The text itself is sent, so that its numbers keep their digits.
-      const rest = JSON.stringify({ ...spec, [kind]: undefined, open_windows: windows.value });
-      return call('PUT', path, { body: `{"${kind}":${editor.value},${rest.slice(1)}` });
-    },
-  }) && 'changed';
+    check: unchanged(factsOf),
+    submit: () => call('PUT', pathOf(now), { body: body() }),
+  }) && `Pipeline ${now.name} is changed.`;
 }
 
-async function remove(name, say) {
+async function remove({ now, unchanged }) {
   const gone = await confirm({
-    title: 'Delete this pipeline?', name, action: 'Delete the pipeline',
+    title: 'Delete this pipeline?', name: now.name, action: 'Delete the pipeline',
     text: 'It stops, and its position and open windows are discarded. The rows that it has written stay in their topic.',
-    submit: () => call('DELETE', address`/broker/pipelines/${name}`),
+    check: unchanged(factsOf),
+    submit: () => call('DELETE', pathOf(now)),
   });
-  if (!gone) return;
-  location.hash = '#/pipelines';
-  say(`Pipeline ${name} is deleted.`);
+  if (gone) location.hash = '#/pipelines';
+  return gone && `Pipeline ${now.name} is deleted.`;
 }

@@ -68,9 +68,10 @@ export function pause(ms, signal) {
   });
 }
 
-// Notice is a place for what went wrong.
+// Notice is a place for what went wrong. That of one thing's page hides the rest of the page while the thing is gone.
 export class Notice {
-  constructor() {
+  constructor({ ofOneThing = false } = {}) {
+    this.ofOneThing = ofOneThing;
     this.node = h('div', { class: 'notice', role: 'alert', hidden: true });
     this.said = '';
   }
@@ -80,12 +81,14 @@ export class Notice {
     this.said = error.message;
     const since = retrying && error.status === 0 ? ` Since ${clock(Date.now()).slice(0, 8)}; trying again.` : '';
     this.node.replaceChildren(...words(error), since);
+    if (this.ofOneThing && error.status === 404) this.node.classList.add('gone');
     this.node.hidden = false;
   }
 
   clear() {
     this.said = '';
     this.node.hidden = true;
+    this.node.classList.remove('gone');
     this.node.replaceChildren();
   }
 }

@@ -3,6 +3,7 @@
 import { h, field, select, Table } from './dom.js';
 import { address, call, get } from './api.js';
 import { Notice, poll } from './poll.js';
+import { actor } from './actions.js';
 import { confirm, form } from './dialog.js';
 import { jobList } from './jobs.js';
 import { button, crumb, Facts, head, linkButton, panel, Tile, tileRow } from './parts.js';
@@ -20,6 +21,8 @@ const causes = {
 
 const dispatches = { batched: 'In batches', priority: 'By priority: the lowest partition first', fair: 'Fairly: each partition in turn' };
 const dispatchOf = (settings) => settings.dispatch ?? 'batched'; // the last release names none
+
+const pathOf = ({ topic, group }) => address`/broker/queues/${topic}/${group}`;
 
 export async function show(context) {
   const [, topic, group] = context.args;
@@ -46,18 +49,12 @@ async function showList({ main, signal }) {
   });
 }
 
-async function showQueue({ main, signal, say }, topic, group) {
-  const path = address`/broker/queues/${topic}/${group}`;
-  const notice = new Notice(), stuck = h('p', { class: 'notice info', hidden: true }), held = h('p', { class: 'notice info', hidden: true });
+async function showQueue(context, topic, group) {
+  const { main, signal } = context, path = pathOf({ topic, group });
+  const notice = new Notice({ ofOneThing: true }), stuck = h('p', { class: 'notice info', hidden: true }), held = h('p', { class: 'notice info', hidden: true });
   const tiles = { waiting: new Tile('Waiting', true), flying: new Tile('In flight', true), oldest: new Tile('Oldest'), dead: new Tile('Dead letters') };
   const totals = new Facts(), settings = new Facts();
-  let queue;
-  const act = (dialog) => async () => {
-    const done = await dialog(path, queue);
-    if (!done) return;
-    say(done);
-    await refresh(true).catch(() => {}); // the next poll tells
-  };
+  const act = actor(context, notice, describe, () => refresh(true));
   const letters = linkButton('Show dead letters', '#/messages'), back = button('Give dead letters back', act(redrive));
   const change = button('Change settings', act(configure));
   const hold = button('Pause', act(pause)), empty = button('Purge', act(purge), 'danger'), jobs = jobList(path, signal, notice, act);
@@ -65,8 +62,8 @@ async function showQueue({ main, signal, say }, topic, group) {
   main.append(crumb('Queues', '#/queues'), head(`${topic}/${group}`, letters, back, hold, change, empty), notice.node, held, stuck, tileRow(tiles),
     jobs.node, panel('Totals', totals.node), panel('Settings', settings.node));
 
-  async function refresh(acted) {
-    const q = queue = await get(path, { signal }), s = q.settings;
+  async function describe() {
+    const q = await get(path, { signal }), s = q.settings;
     tiles.waiting.set(count(q.waiting), `and ${count(q.delayed)} not due yet`);
     tiles.waiting.spark.add(q.waiting);
     tiles.flying.set(count(q.in_flight), s.paused ? 'no more while paused' : `of at most ${count(s.max_in_flight)}`);
@@ -88,34 +85,45 @@ async function showQueue({ main, signal, say }, topic, group) {
     letters.hidden = back.hidden = !q.dead_letters;
     hold.textContent = s.paused ? 'Resume' : 'Pause';
     change.disabled = hold.disabled = empty.disabled = false;
-    await jobs.refresh(acted);
+    return q;
   }
+  const refresh = async (acted) => jobs.refresh(await describe(), acted);
   poll(signal, notice, () => refresh());
 }
 
-async function redrive(path, q) {
+// settingFacts are what a queue's dialogs rely on. Its counts move all the time, so the dialogs say that.
+function settingFacts({ settings }) {
+  return {
+    ...Object.fromEntries(numbers.map(([name, label, unit]) => [label, settings[name] / unit])),
+    Dispatch: dispatches[dispatchOf(settings)], 'The dead-letter topic': settings.dead_letter_topic,
+  };
+}
+
+async function redrive({ now: q, unchanged }) {
   const done = await form({
     title: 'Give dead letters back?', action: 'Give them back',
-    cost: () => ({ says: [`The workers of ${q.group} get ${plural(q.dead_letters, 'message')} again. Fix what made them fail first, or they will become dead letters again.`] }),
-    submit: () => call('POST', `${path}/redrive`),
+    cost: () => ({ says: [`The workers of ${q.group} get ${plural(q.dead_letters, 'message')} again, and any that it gives up before you confirm. Fix what made them fail first, or they will become dead letters again.`] }),
+    check: unchanged(settingFacts),
+    submit: () => call('POST', `${pathOf(q)}/redrive`),
   });
   return done && `Gave back ${plural(done.data.count, 'message')}.`;
 }
 
-async function pause(path, { settings: { paused } }) {
-  const verb = paused ? 'Resume' : 'Pause';
+async function pause({ now, unchanged }) {
+  const { paused } = now.settings, verb = paused ? 'Resume' : 'Pause';
   const done = await form({
     title: `${verb} the queue?`, action: `${verb} it`,
     cost: () => ({ says: [paused ? 'Workers get messages again.' : 'Workers finish what they have, and get nothing new. Producers can go on.'] }),
-    submit: () => call('POST', `${path}/${verb.toLowerCase()}`),
+    check: unchanged(settingFacts),
+    submit: () => call('POST', `${pathOf(now)}/${verb.toLowerCase()}`),
   });
   return done && `The queue is ${paused ? 'resumed' : 'paused'}.`;
 }
 
-async function purge(path, q) {
+async function purge({ now: q, unchanged }) {
   const done = await confirm({
-    title: 'Purge the queue?', action: 'Purge it', name: q.group, submit: () => call('POST', `${path}/purge`),
-    text: `This cancels ${plural(q.waiting + q.delayed + q.in_flight, 'job')} for good. Dead letters stay, and other readers of the topic are not affected.`,
+    title: 'Purge the queue?', action: 'Purge it', name: q.group, check: unchanged(settingFacts), submit: () => call('POST', `${pathOf(q)}/purge`),
+    text: `This cancels ${plural(q.waiting + q.delayed + q.in_flight, 'job')} for good, and any that arrive before you confirm. Dead letters stay, and other readers of the topic are not affected.`,
   });
   return done && `Cancelled ${plural(done.data.count, 'job')}.`;
 }
@@ -126,7 +134,8 @@ const numbers = [
   ['backoff_max_ms', 'Longest backoff (seconds)', 1000], ['max_in_flight', 'In flight at most', 1],
 ];
 
-async function configure(path, { settings }) {
+async function configure({ now, unchanged }) {
+  const { settings } = now;
   const inputs = numbers.map(([name, , unit]) => h('input', { type: 'number', min: 0, step: 1 / unit, required: true, value: settings[name] / unit }));
   const dispatch = select({}, Object.entries(dispatches));
   dispatch.value = dispatchOf(settings);
@@ -139,7 +148,8 @@ async function configure(path, { settings }) {
       const end = plan.max_attempts ? `After ${plural(plan.max_attempts, 'attempt')} it becomes a dead letter.` : 'It is never given up.';
       return { says: [`A message that is not acknowledged within ${duration(plan.lease_ms)} is delivered again. ${end}`], plan };
     },
-    submit: (plan) => call('PUT', path, { body: JSON.stringify(plan) }),
+    check: unchanged(settingFacts),
+    submit: (plan) => call('PUT', pathOf(now), { body: JSON.stringify(plan) }),
   });
   return done && 'The settings are changed.';
 }

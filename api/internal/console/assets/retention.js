@@ -4,9 +4,9 @@
 import { h, field, select } from './dom.js';
 import { address, get, post } from './api.js';
 import { form } from './dialog.js';
-import { reveal, timeInput } from './parts.js';
+import { limitInput, reveal, timeInput } from './parts.js';
 import { worstGroups } from './lag.js';
-import { bytes, count, duration, localTime, plural, sum, uncompressed } from './format.js';
+import { bytes, count, duration, exactLimits, localTime, plural, sum, uncompressed } from './format.js';
 
 const units = [[864e5, 'days'], [36e5, 'hours'], [6e4, 'minutes']];
 const groupsChecked = 5, queuesChecked = 20;
@@ -27,6 +27,15 @@ function limitsOf(topic) {
   return all.has(kept(topic)) ? kept(topic) : `${[...all][0]} This comes from the policy ${topic.pattern_retention ? 'of a pattern, from that ' : ''}for all topics, or from the partitions’ own.`;
 }
 
+// topicFacts are the settings that a topic's dialogs rely on.
+export function topicFacts(topic) {
+  return {
+    id: topic.id, 'The number of partitions': topic.partitions, Compaction: topic.compact ? 'on' : 'off', Tiering: topic.tiered ? 'on' : 'off',
+    'Its own retention': exactLimits(topic.ttl_ms, topic.max_bytes) + (topic.retain ? `, only ${topic.retain} jobs` : ''),
+    'The retention in force': [...new Set(topic.partition_list.map((p) => exactLimits(p.retention.ttl_ms, p.retention.max_bytes)))].join('; '),
+  };
+}
+
 // inForce takes each limit from the first policy that sets it, as the server does.
 function inForce(...policies) {
   const first = (name) => policies.find((policy) => policy?.[name])?.[name] ?? 0;
@@ -36,16 +45,15 @@ function inForce(...policies) {
 // retentionFields are {nodes, limits, policy()}. limits are the nodes for age and size.
 export function retentionFields({ ttl_ms = 0, max_bytes = 0, retain = 'all' }) {
   const [size] = units.find(([ms]) => ttl_ms % ms === 0) ?? units.at(-1);
-  const number = (value) => h('input', { type: 'number', min: 0, step: 'any', placeholder: 'not set', value: value || '' });
-  const time = number(ttl_ms / size), mebibytes = number(max_bytes / 2 ** 20), unit = select({}, units);
+  const time = limitInput(ttl_ms, size, 'not set'), room = limitInput(max_bytes, 2 ** 20, 'not set'), unit = select({}, units);
   const finished = select({}, [['all', 'keep them'], ['unfinished', 'delete them']]);
   unit.value = size;
   finished.value = retain;
-  const limits = [h('div', { class: 'row' }, field('Keep for', time), field('Unit', unit)), field('Size limit per partition (MiB)', mebibytes, 'It counts messages before compression.')];
+  const limits = [h('div', { class: 'row' }, field('Keep for', time.control), field('Unit', unit)), field('Size limit per partition (MiB)', room.control, 'It counts messages before compression.')];
   return {
     limits,
     nodes: [...limits, field('Jobs that all queues have finished', finished)],
-    policy: () => ({ ttl_ms: Math.round(time.value * unit.value), max_bytes: Math.round(mebibytes.value * 2 ** 20), ...(finished.value !== retain && { retain: finished.value }) }),
+    policy: () => ({ ttl_ms: time.value(Number(unit.value)), max_bytes: room.value(), ...(finished.value !== retain && { retain: finished.value }) }),
   };
 }
 
@@ -94,7 +102,7 @@ async function cutByPolicy({ topic }, policy, signal) {
   });
 }
 
-export async function changeRetention(topic, view) {
+export async function changeRetention({ now: topic, unchanged, signal: view }) {
   const fields = retentionFields(topic), readers = await slowestReaders(topic.topic, view);
   const set = await form({
     title: `Change retention of ${topic.topic}`, action: 'Save', content: fields.nodes,
@@ -111,12 +119,13 @@ export async function changeRetention(topic, view) {
         plan,
       };
     },
+    check: unchanged(topicFacts),
     submit: (plan) => post('/broker/retention', { topic: topic.topic, ...plan }),
   });
   return set && `Retention of ${topic.topic} is changed.`;
 }
 
-export async function deleteOld({ topic, partitions: n }, view) {
+export async function deleteOld({ now: { topic, partitions: n }, unchanged, signal: view }) {
   const readers = await slowestReaders(topic, view);
   const by = select({}, [['time', 'a time'], ['offset', 'an offset'], ['end', 'the end: all messages']]);
   const time = timeInput(), offset = h('input', { type: 'number', min: 0, value: 0, required: true });
@@ -137,6 +146,7 @@ export async function deleteOld({ topic, partitions: n }, view) {
       }
       return { says: losses(partitions, readers, false), plan: partitions.filter((p) => p.before > p.earliest_offset) };
     },
+    check: unchanged(({ id }) => ({ id })),
     async submit(partitions) { // exactly what was shown, whatever has come since
       const answers = [];
       for (const p of partitions) answers.push(await post('/broker/delete-before', { topic, partition: p.partition, before_offset: p.before }));

@@ -3,6 +3,7 @@
 import { h, text, Table } from './dom.js';
 import { address, call, get } from './api.js';
 import { Notice, poll } from './poll.js';
+import { actor } from './actions.js';
 import { confirm, form } from './dialog.js';
 import { button, crumb, Facts, head, link, panel, stateBadge } from './parts.js';
 import { count, moment } from './format.js';
@@ -42,14 +43,16 @@ function showList({ main, signal, say }) {
   });
 }
 
-function showSchedule({ main, signal, say }, name) {
-  const path = address`/broker/schedules/${name}`;
-  const notice = new Notice(), facts = new Facts(), value = h('pre');
-  const pause = button('Pause', () => setPaused(path, pause.textContent === 'Pause'));
-  main.append(crumb('Runners', '#/runners'), head(name, button('Run now', () => run(path, say)), pause, button('Delete', () => remove(path, name, say), 'danger')), notice.node,
+function showSchedule(context, name) {
+  const { main, signal } = context;
+  const notice = new Notice({ ofOneThing: true }), facts = new Facts(), value = h('pre');
+  const act = actor(context, notice, refresh), pause = button('Pause', act(pauseOrResume));
+  main.append(crumb('Runners', '#/runners'), head(name, button('Run now', act(run)), pause, button('Delete', act(remove), 'danger')), notice.node,
     panel('Schedule', facts.node), panel('Value', value));
-  poll(signal, notice, async () => {
-    const s = await get(path, { signal });
+  poll(signal, notice, refresh);
+
+  async function refresh() {
+    const s = await get(pathOf({ name }), { signal });
     facts.update({
       State: s.reason && !s.paused ? `${s.state}: ${s.reason}` : s.state, Expression: s.cron, Zone: s.zone, Topic: s.topic,
       'Last tick': s.last_tick ?? 'none', 'Next tick': s.next_tick ?? 'none',
@@ -57,34 +60,40 @@ function showSchedule({ main, signal, say }, name) {
     });
     text(pause, s.paused ? 'Resume' : 'Pause');
     text(value, s.value);
-  });
+    return s;
+  }
 }
 
-async function run(path, say) {
-  const done = await form({
+const pathOf = ({ name }) => address`/broker/schedules/${name}`;
+
+const factsOf = (s) => ({
+  'The expression': s.cron, 'The zone': s.zone, 'The topic': s.topic, 'The partition': s.partition, 'The key': s.key,
+  'The list of headers': JSON.stringify(s.headers), 'The value': s.value, 'The group that it waits for': s.skip_if_busy,
+});
+
+async function run({ now, unchanged }) {
+  return await form({
     title: 'Run this schedule now?', action: 'Produce its message', content: [], cost: () => ({ says: ['Its ticks stay as they are.'] }),
-    submit: () => call('POST', `${path}/run`),
-  });
-  if (done) say('The message is produced.');
+    check: unchanged(factsOf),
+    submit: () => call('POST', `${pathOf(now)}/run`),
+  }) && 'The message is produced.';
 }
 
-function setPaused(path, paused) {
-  const verb = paused ? 'Pause' : 'Resume';
-  return form({
+async function pauseOrResume({ now, unchanged }) {
+  const { cron, zone, topic, partition, key, headers, value, skip_if_busy, paused } = now, verb = paused ? 'Resume' : 'Pause';
+  return await form({
     title: `${verb} this schedule?`, action: `${verb} the schedule`, content: [h('p', {}, 'The ticks during a pause are not made up for.')],
-    async submit() {
-      const { cron, zone, topic, partition, key, headers, value, skip_if_busy } = await get(path);
-      return call('PUT', path, { body: JSON.stringify({ cron, zone, topic, partition, key, headers, value, skip_if_busy, paused }) });
-    },
-  });
+    check: unchanged(factsOf),
+    submit: () => call('PUT', pathOf(now), { body: JSON.stringify({ cron, zone, topic, partition, key, headers, value, skip_if_busy, paused: !paused }) }),
+  }) && `Schedule ${now.name} is ${paused ? 'resumed' : 'paused'}.`;
 }
 
-async function remove(path, name, say) {
+async function remove({ now, unchanged }) {
   const gone = await confirm({
-    title: 'Delete this schedule?', name, action: 'Delete the schedule',
-    text: 'The messages that it has produced stay in their topic.', submit: () => call('DELETE', path),
+    title: 'Delete this schedule?', name: now.name, action: 'Delete the schedule', text: 'The messages that it has produced stay in their topic.',
+    check: unchanged(factsOf),
+    submit: () => call('DELETE', pathOf(now)),
   });
-  if (!gone) return;
-  location.hash = '#/runners';
-  say(`Schedule ${name} is deleted.`);
+  if (gone) location.hash = '#/runners';
+  return gone && `Schedule ${now.name} is deleted.`;
 }

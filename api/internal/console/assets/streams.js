@@ -3,6 +3,7 @@
 import { h, text, field, Table } from './dom.js';
 import { address, call, get } from './api.js';
 import { Notice, restartablePoll } from './poll.js';
+import { actor } from './actions.js';
 import { confirm } from './dialog.js';
 import { button, crumb, Facts, head, input, link, panel, stateBadge } from './parts.js';
 import { Lines, lineThatOpens } from './lines.js';
@@ -51,14 +52,16 @@ function showList({ main, params, signal, remember }) {
   turn(params.after);
 }
 
-function showStream({ main, params, signal, say, remember }, path) {
-  const notice = new Notice(), facts = new Facts(), summary = h('p', { class: 'summary' });
+function showStream(context, path) {
+  const { main, params, signal, remember } = context;
+  const notice = new Notice({ ofOneThing: true }), facts = new Facts(), summary = h('p', { class: 'summary' });
   const lines = new Lines('Appends', { offset: 'Append', time: 'Time', preview: 'Data' });
   let offset, end, length, appends;
   const back = [button('First', () => turn(0)), button('Previous', () => turn(offset - pageRows))];
   const on = [button('Next', () => turn(end)), button('Last', () => turn(Math.max(end, length - pageRows)))];
   const pager = h('div', { class: 'actions', hidden: true }, back, on);
-  main.append(crumb('Streams', '#/streams'), head(path, button('Delete', () => remove(path, say), 'danger')), notice.node,
+  const act = actor(context, notice, () => get(address`/broker/streams/${path}`, { query: { limit: 1 }, signal }));
+  main.append(crumb('Streams', '#/streams'), head(path, button('Delete', act(remove), 'danger')), notice.node,
     panel('Details', facts.node), h('div', { class: 'toolbar' }, summary, pager), lines.node);
 
   // Appends never change, so a page is fetched again only when the stream's length has.
@@ -91,13 +94,14 @@ function appendLine({ offset, ts_ms, messages, value = '', value_b64 }) {
   return lineThatOpens({ offset: String(offset), time: moment(ts_ms), preview: preview(data) || 'empty' }, () => valueView(data));
 }
 
-async function remove(path, say) {
+async function remove({ now: { stream: { path, appends } }, unchanged }) {
   const gone = await confirm({
     title: 'Delete this stream?', name: path, action: 'Delete the stream',
-    text: 'It will be permanently deleted, and its readers get an error. Its forks keep what they inherited.',
+    text: `It will be permanently deleted, with its ${plural(appends, 'append')} and any that arrive before you confirm. Its readers get an error. Its forks keep what they inherited.`,
+    // A stream has no id, but its first append never changes.
+    check: unchanged(({ stream, page }) => ({ id: `${stream.content_type} ${appends && page[0]?.ts_ms}` })),
     submit: () => call('DELETE', address`/v1/stream/${path}`),
   });
-  if (!gone) return;
-  location.hash = '#/streams';
-  say(`Stream ${path} is deleted.`);
+  if (gone) location.hash = '#/streams';
+  return gone && `Stream ${path} is deleted.`;
 }

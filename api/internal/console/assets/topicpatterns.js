@@ -5,7 +5,7 @@ import { get, post } from './api.js';
 import { form } from './dialog.js';
 import { input } from './parts.js';
 import { kept, retentionFields } from './retention.js';
-import { plural, sum, uncompressed } from './format.js';
+import { exactLimits, plural, sum, uncompressed } from './format.js';
 
 const patternInput = () => input({ required: true });
 const patternField = (control) => field('Pattern', control, 'A star is any run of characters, as in orders.*');
@@ -39,8 +39,7 @@ export async function deleteByPattern() {
   return done && `Deleted ${plural(done.topics.length, 'topic')}.`;
 }
 
-export async function retainByPattern(view) {
-  const { patterns } = await get('/broker/retention', { signal: view });
+export async function retainByPattern({ now: { patterns }, unchanged }) {
   const pattern = patternInput(), fields = retentionFields({});
   const set = await form({
     title: 'Retention by pattern', action: 'Save',
@@ -52,6 +51,10 @@ export async function retainByPattern(view) {
         : 'The pattern’s limits are removed, so those of a wider pattern, or of all topics, apply.';
       return { says: [`It matches ${shown.truncated ? 'more than ' : ''}${shown.holds}, and future topics.`, effect, shown.names], plan: { pattern: shown.pattern, ...policy } };
     },
+    check: (plan) => unchanged((all) => {
+      const policy = all.patterns.find((p) => p.pattern === plan.pattern);
+      return { [`The retention of ${plan.pattern}`]: policy && exactLimits(policy.ttl_ms, policy.max_bytes) };
+    })(),
     submit: (plan) => post('/broker/retention', plan),
   });
   return set && `Retention of ${set.pattern} is changed.`;

@@ -1,8 +1,9 @@
 // The list of topics with their produce rates, and the form that creates one.
 
 import { h, badge, field, select, Table } from './dom.js';
-import { call } from './api.js';
+import { call, get } from './api.js';
 import { Notice } from './poll.js';
+import { actor } from './actions.js';
 import { form } from './dialog.js';
 import { button, head, link, nameInput } from './parts.js';
 import { pagedList } from './list.js';
@@ -26,18 +27,10 @@ export async function show(context) {
     { name: 'Uncompressed in', num: true, text: (t) => rates.bytes(t) },
   ], (t) => t.id, 'There is no topic yet. Create one, or produce to a name that does not exist.');
   const list = pagedList(context, { path: '/broker/topics', noun: 'topic', sorts, table, notice, prepare: (topics) => rates.note(topics) });
-  const act = (dialog) => async () => {
-    try {
-      const done = await dialog(context.signal);
-      if (!done) return;
-      context.say(done);
-      await list.refresh();
-    } catch (error) {
-      if (!context.signal.aborted) notice.show(error);
-    }
-  };
+  const acting = (read) => actor(context, notice, read, async () => list.refresh());
+  const policies = () => get('/broker/retention', { signal: context.signal });
   context.main.append(head('Topics', button('Create a topic', () => create(context.say, list.refresh), 'primary'),
-    button('Retention by pattern', act(retainByPattern)), button('Delete by pattern', act(deleteByPattern), 'danger')), notice.node, ...list.nodes);
+    button('Retention by pattern', acting(policies)(retainByPattern)), button('Delete by pattern', acting()(deleteByPattern), 'danger')), notice.node, ...list.nodes);
 }
 
 // Rates are what came in per second between two looks. Retention takes bytes away meanwhile; then the mean size of a
