@@ -48,9 +48,13 @@ func TestStreams(t *testing.T) {
 	const stray = "../../broker/topics/orders" // A browser would resolve the dots, and delete the topic.
 	post(t, s, "/broker/topics", `{"name":"orders"}`)
 	p.view("#/streams/" + stray)
+	p.sees("A stream's path must be")
+	p.hold("/broker/streams/")
 	p.press("Delete")
-	p.fill("Type "+stray+" to confirm", stray)
-	p.press("Delete the stream")
-	p.until(`/path/.test(document.querySelector("dialog .notice")?.textContent)`)
+	p.release()
+	if p.ask(`document.querySelector("dialog")`) != "null" {
+		t.Error("it offers to delete what it could not read as a stream")
+	}
+	mustSay(t, s, "/broker/topics/orders", `"ok":true`)
 	p.mustBeClean()
 }
