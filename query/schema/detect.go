@@ -34,6 +34,8 @@ type detectDecoder struct {
 	paths  []query.Path
 	byType map[string]query.Decoder
 	byID   map[uint32]query.Decoder // only of registered schemas, so it is bounded
+	lastID uint32
+	last   query.Decoder // byID[lastID], or nil
 }
 
 var errNoHeader = undecodable("its first bytes name no schema")
@@ -57,7 +59,11 @@ func (d *detectDecoder) Decode(b []byte, dst []query.Value) error {
 
 // decoderOf is the decoder for a schema's type. Behind an id that is not registered here there may still be JSON.
 func (d *detectDecoder) decoderOf(id uint32) (query.Decoder, error) {
+	if d.last != nil && d.lastID == id {
+		return d.last, nil
+	}
 	if known := d.byID[id]; known != nil {
+		d.lastID, d.last = id, known
 		return known, nil
 	}
 	s, registered := d.format.lookup(id)

@@ -89,7 +89,7 @@ func (f *protoFormat) MemoryBytes() int {
 
 // MemoryBytes implements query.Decoder.
 func (d *protoDecoder) MemoryBytes() int {
-	n := d.compiledBytes + d.planned*planPlaceBytes
+	n := d.compiledBytes + d.planned*planPlaceBytes + cap(d.walk.text)
 	if d.made != nil { // its texts are copies, and so are those that were picked from it
 		n += 2*len(d.message) + max(d.walk.values+d.tree.values, len(d.message)/8)*protoValueBytes
 	}

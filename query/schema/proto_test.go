@@ -475,18 +475,24 @@ func FuzzProto(f *testing.F) {
 	fixtures := protoFixtures(f)
 	texts := []string{
 		fixtures["scalars"].Schema, fixtures["nested"].Schema, fixtures["proto2"].Schema,
-		fixtures["well-known types"].Schema, piecesText,
+		fixtures["well-known types"].Schema, piecesText, fixtures["nested"].Schema, fixtures["nested"].Schema,
 	}
 	wanted := [][]query.Path{
 		paths(f, "i32", "s64", "kind", "f", "text"),
 		paths(f, "card", "line.n", "parent.line.sku", "cash", "parent.parent.card"),
 		paths(f, "id", "name", "count", "level", "raw"), paths(f, "at", "at", "at", "at", "at"),
 		paths(f, "n.p", "n.n.q", "x.p", "y", "z"),
+		paths(f, "lines", "numbers", "tags", "kinds", "line"),
+		paths(f, "lines.1", "lines.0.n", "numbers.1", "parent", "parent.tags"),
 	}
 	for i, name := range []string{"scalars", "nested", "proto2", "well-known types"} {
 		for _, m := range fixtures[name].Messages {
 			f.Add(i, m.Binary)
 		}
+	}
+	for _, m := range fixtures["nested"].Messages {
+		f.Add(5, m.Binary)
+		f.Add(6, m.Binary)
 	}
 	f.Add(4, []byte("\x0a\x02\x08\x07\x0a\x02\x10\x08\x20\x05"))
 	formats := make([]query.Format, len(texts))
@@ -506,11 +512,11 @@ func FuzzProto(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if shown := d.AppendJSON(nil, 1<<20); !json.Valid(shown) {
-			t.Fatalf("%x: shown as %s", b, shown)
-		}
 		if err := formats[i].NewDecoder(append(wanted[i][:5:5], query.Path{})).Decode(b, again); err != nil {
 			t.Fatal(err)
+		}
+		if shown := d.AppendJSON(nil, 1<<20); !json.Valid(shown) || string(shown) != string(again[5].Text()) {
+			t.Fatalf("%x: shown as %s, and from the tree as %s", b, shown, again[5].Text())
 		}
 		for k := range dst {
 			if dst[k].Kind() != again[k].Kind() || dst[k].Order(again[k]) != 0 {

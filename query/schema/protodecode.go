@@ -116,6 +116,8 @@ type protoDecoder struct {
 	walk          protoWalk
 	tree          protoTree
 	taken         protoProgram
+	header        []byte               // Confluent's of the last message, which the next is likely to have too
+	headed        protoProgram         // for that
 	message       []byte               // that was decoded last,
 	made          protoreflect.Message // and what the library made of it, if it was asked to
 	work          int                  // on schemas and trees, for the same
@@ -126,13 +128,17 @@ func (d *protoDecoder) Work() int { return d.work }
 
 // program belongs to the decoder, because plans remember where walks were.
 func (d *protoDecoder) program(t *protoType) protoProgram {
+	p := protoProgram{protoType: t, fallbacks: fallbacks(t.table, d.aliases, d.asked)}
+	if len(d.paths.Here) > 0 {
+		return p
+	}
 	left := plansMax - d.planned
 	plan, ok := newProtoPlan(t.table, d.paths, &left)
 	d.work += workPerValue * (plansMax - d.planned - left)
 	if ok {
-		d.planned = plansMax - left
+		p.plan, d.planned = plan, plansMax-left
 	}
-	return protoProgram{t, plan, fallbacks(t.table, d.aliases, d.asked)}
+	return p
 }
 
 // Decode implements query.Decoder.
@@ -168,6 +174,7 @@ func (d *protoDecoder) decode(b []byte, dst []query.Value) (err error) {
 	if !d.walk.run(p.table, p.plan, b, dst) {
 		return undecodable("not a Protobuf message %s%s", p.table.desc.FullName(), confluentHint(b))
 	}
+	d.work += len(d.walk.text)
 	if d.walk.values > treeValuesMax {
 		return undecodable("over %d values", treeValuesMax)
 	}
@@ -199,6 +206,9 @@ func (d *protoDecoder) pick() (err error) {
 // AppendJSON implements query.Decoder.
 func (d *protoDecoder) AppendJSON(dst []byte, most int) []byte {
 	if d.made == nil {
+		if shown, ok := (protoShower{d.defaults, len(dst) + most}).appendMessage(dst, d.taken.table, d.message); ok {
+			return shown
+		}
 		made, err := makeTree(d.taken.table.desc, d.message)
 		if err != nil {
 			return append(dst, "null"...) // the library does not take what the walk took, which no fuzzing has found
@@ -243,6 +253,10 @@ func (d *protoDecoder) fromJSON(p protoProgram, b []byte) (_ protoreflect.Messag
 
 // confluent finds the message type that a message's header names.
 func (d *protoDecoder) confluent(b []byte) (p protoProgram, rest []byte, err error) {
+	if len(d.header) > 0 && bytes.HasPrefix(b, d.header) {
+		return d.headed, b[len(d.header):], nil
+	}
+	d.header = d.header[:0]
 	id, rest, err := confluentID(b)
 	if err != nil {
 		return p, nil, err
@@ -265,6 +279,7 @@ func (d *protoDecoder) confluent(b []byte) (p protoProgram, rest []byte, err err
 		}
 		d.programs[written] = p
 	}
+	d.header, d.headed = append(d.header, b[:confluentHeadBytes+n]...), p
 	return p, rest[n:], nil
 }
 

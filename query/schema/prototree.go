@@ -219,20 +219,21 @@ func (t *protoTree) renderFields(b []byte, m protoreflect.Message) []byte {
 		if t.full(b) {
 			return b
 		}
-		f := &table.fields[i]
-		has := m.Has(f.desc)
-		if !has && f.unset[t.defaults].Kind() == query.Missing {
-			continue
-		}
-		b = append(b, f.quoted...)
-		if has {
-			b = t.renderField(b, f, m.Get(f.desc))
+		if f := &table.fields[i]; m.Has(f.desc) {
+			b = append(t.renderField(append(b, f.quoted...), f, m.Get(f.desc)), ',')
 		} else {
-			b = f.unset[t.defaults].AppendJSON(b)
+			b = f.appendUnset(b, t.defaults)
 		}
-		b = append(b, ',')
 	}
 	return b
+}
+
+// appendUnset appends the member, if any, for a message that does not have the field, and a comma.
+func (f *protoField) appendUnset(b []byte, defaults protoDefaults) []byte {
+	if f.unset[defaults].Kind() == query.Missing {
+		return b
+	}
+	return append(f.unset[defaults].AppendJSON(append(b, f.quoted...)), ',')
 }
 
 // renderField appends a field: a value, an array, or an object of a map.

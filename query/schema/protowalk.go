@@ -1,82 +1,31 @@
 package schema
 
 import (
+	"encoding/binary"
 	"math"
+	"math/bits"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"ayder/internal/invariant"
 	"ayder/query"
 )
 
-// protoPlan says which parts of a message to extract.
-type protoPlan struct {
-	fields []*protoFieldPlan // by index; nil: nothing
-	wanted []*protoFieldPlan // those that are there
-	chosen []*protoField     // by oneof, of the message that the walk is in
-	seen   uint64            // number of the walk that came here last
-}
-
-// protoFieldPlan is what is wanted of a field: itself, or what is inside.
-type protoFieldPlan struct {
-	field  *protoField
-	paths  *query.PathTree
-	inside *protoPlan
-	seen   uint64
-}
-
-// newProtoPlan makes a plan, which takes from the places that are left. ok is false where the walk cannot find what is
-// wanted.
-func newProtoPlan(m *protoMessage, paths *query.PathTree, left *int) (p *protoPlan, ok bool) {
-	*left -= 1 + len(m.fields)
-	if *left < 0 {
-		return nil, false
-	}
-	p = &protoPlan{fields: make([]*protoFieldPlan, len(m.fields)), chosen: make([]*protoField, m.oneofs)}
-	if m.known != ordinary || len(paths.Here) > 0 {
-		return nil, false
-	}
-	for _, child := range paths.Children {
-		f := m.named[child.Name]
-		if f == nil {
-			continue
-		}
-		if f.list || p.fields[f.index] != nil { // by its name and its JSON name
-			return nil, false
-		}
-		plan := &protoFieldPlan{field: f, paths: child}
-		switch {
-		case f.message == nil:
-		case f.message.known.isTime() && f.kind == protoreflect.MessageKind && len(child.Children) == 0:
-		default:
-			if plan.inside, ok = newProtoPlan(f.message, child, left); !ok {
-				return nil, false
-			}
-		}
-		p.fields[f.index] = plan
-		p.wanted = append(p.wanted, plan)
-	}
-	return p, true
-}
-
-func (p *protoPlan) field(f *protoField) *protoFieldPlan {
-	if p == nil {
-		return nil
-	}
-	return p.fields[f.index]
-}
+const highBits = 0x8080808080808080 // of each byte
 
 // protoWalk reads one message.
 //
-// It validates the whole message as the library would, counts its values, and extracts the requested scalars,
-// timestamps and durations, at any depth of nested messages.
+// It validates the whole message as the library would, counts its values, and extracts what is requested, at any
+// depth of nested messages and lists.
 //
 // In unusual cases the library builds a tree instead: when a nested message comes in two pieces that must be merged,
-// when two fields of a oneof are set (the last wins), or when elements, maps or whole messages are requested.
+// when two fields of a oneof are set (the last wins), or when something is requested that a protoShower cannot show.
 type protoWalk struct {
 	dst      []query.Value
 	defaults protoDefaults
+	text     []byte // lists and messages as JSON
 	number   uint64 // of this walk
 	values   int    // that were read
 	choices  int    // that there were for those in oneofs
@@ -87,7 +36,8 @@ type protoWalk struct {
 
 // run reads all of b. It reports whether that is a message of type m.
 func (w *protoWalk) run(m *protoMessage, p *protoPlan, b []byte, dst []query.Value) bool {
-	w.dst = dst
+	invariant.Spoil(w.text)
+	w.dst, w.text = dst, w.text[:0]
 	w.values = 0
 	w.choices = 0
 	w.depth = 0
@@ -108,6 +58,9 @@ func (w *protoWalk) message(m *protoMessage, p *protoPlan, b []byte, group proto
 	p = w.begin(p)
 	pos := 0
 	for pos < len(b) {
+		if pos = w.skipUsual(m, p, b, pos); pos == len(b) {
+			break
+		}
 		number, wire, n := protowire.ConsumeTag(b[pos:])
 		if n < 0 || number > protowire.MaxValidNumber {
 			return 0, false
@@ -126,6 +79,64 @@ func (w *protoWalk) message(m *protoMessage, p *protoPlan, b []byte, group proto
 	return pos, group == 0
 }
 
+// skipUsual passes over the scalars from b[pos] on that nobody wants, and returns where it has stopped. Those are most
+// of a message, so it takes them without a call. It leaves anything long, rare or malformed to field.
+func (w *protoWalk) skipUsual(m *protoMessage, p *protoPlan, b []byte, pos int) int {
+	for ; pos+1 < len(b); w.values++ {
+		tag, from := int(b[pos]), pos+1
+		if tag >= 0x80 { // a second byte above 1 gives a number that is not low
+			tag, from = tag&0x7f|int(b[from])<<7, from+1
+		}
+		if tag>>3 >= lowNumbers || from == len(b) {
+			break
+		}
+		f := m.low[tag>>3]
+		if f == nil || int(f.wire) != tag&7 || f.message != nil || f.oneof >= 0 || p.field(f) != nil {
+			break
+		}
+		end := from + 1
+		switch size := int(b[from]); {
+		case f.wire == protowire.BytesType:
+			end += size
+			if size >= 0x80 || end > len(b) || (f.text && !isUTF8(b, from+1, end)) {
+				return pos
+			}
+		case f.wire == protowire.Fixed64Type:
+			end = from + 8
+		case f.wire == protowire.Fixed32Type:
+			end = from + 4
+		case size < 0x80:
+		case from+8 > len(b):
+			return pos
+		default:
+			last := ^binary.LittleEndian.Uint64(b[from:]) & highBits
+			if last == 0 {
+				return pos
+			}
+			end += bits.TrailingZeros64(last) / 8
+		}
+		if end > len(b) {
+			break
+		}
+		pos = end
+	}
+	return pos
+}
+
+// isUTF8 is utf8.Valid for b[from:to]. For short ASCII it is faster, because it loads the bytes around those too.
+func isUTF8(b []byte, from, to int) bool {
+	var all uint64
+	at := from
+	for ; at+8 < to; at += 8 {
+		all |= binary.LittleEndian.Uint64(b[at:])
+	}
+	if to < 8 {
+		return utf8.Valid(b[from:to])
+	}
+	all |= binary.LittleEndian.Uint64(b[to-8:]) >> (8 * (at + 8 - to))
+	return all&highBits == 0 || utf8.Valid(b[from:to])
+}
+
 // begin sets what is wanted of a message to what it is before any field was read. It returns nil where the walk does
 // not find that.
 func (w *protoWalk) begin(p *protoPlan) *protoPlan {
@@ -136,6 +147,7 @@ func (w *protoWalk) begin(p *protoPlan) *protoPlan {
 	clear(p.chosen)
 	for _, plan := range p.wanted {
 		w.set(plan, plan.field.unset[w.defaults])
+		plan.count = 0
 	}
 	return p
 }
@@ -165,15 +177,62 @@ func (w *protoWalk) field(m *protoMessage, p *protoPlan, number protowire.Number
 			w.unusual = w.unusual || (p.chosen[f.oneof] != nil && p.chosen[f.oneof] != f)
 			p.chosen[f.oneof] = f
 		}
-		return w.value(f, p.field(f), b)
+		return w.next(f, p.field(f), b)
 	case f != nil && f.list && wire == protowire.BytesType && f.wire != protowire.StartGroupType:
-		return w.packed(f, b)
+		return w.packed(f, p.field(f), b)
 	case f != nil && m.pair:
 		w.foreign = true // the library takes some of these, and panics on others
 		return -1
 	}
 	return protowire.ConsumeFieldValue(number, wire, b) // nobody knows it
 }
+
+// next is value, but takes the plan of a field that may be a list.
+func (w *protoWalk) next(f *protoField, plan *protoFieldPlan, b []byte) int {
+	if plan == nil || !f.list {
+		return w.value(f, plan, b)
+	}
+	var element *protoFieldPlan
+	if paths := plan.paths.Element(plan.count); paths != nil {
+		element = plan.elements[paths.Nth]
+	}
+	n := w.value(f, element, b)
+	if n >= 0 && len(plan.paths.Here) > 0 {
+		w.showElement(plan, b)
+	}
+	plan.count++
+	return n
+}
+
+// showElement adds the value that b begins with to the JSON of its list.
+func (w *protoWalk) showElement(list *protoFieldPlan, b []byte) {
+	if w.unusual = w.unusual || (list.count > 0 && list.to != len(w.text)); w.unusual {
+		return
+	}
+	if list.count == 0 {
+		list.from, w.text = len(w.text), append(w.text, '[')
+	} else {
+		w.text[list.to-1] = ','
+	}
+	text, n := w.shower().appendValue(w.text, list.field, b)
+	w.text, w.unusual = append(text, ']'), n < 0
+	list.to = len(w.text)
+	w.set(list, query.JSONValue(w.text[list.from:list.to:list.to]))
+}
+
+// showMessage sets what is wanted of a field to the JSON of its message, b.
+func (w *protoWalk) showMessage(plan *protoFieldPlan, b []byte) {
+	if w.unusual {
+		return
+	}
+	from := len(w.text)
+	text, ok := w.shower().appendMessage(w.text, plan.field.message, b)
+	w.text, w.unusual = text, !ok
+	w.set(plan, query.JSONValue(text[from:len(text):len(text)]))
+}
+
+// shower stays below shownMax, so that only the tree refuses a message for its size.
+func (w *protoWalk) shower() protoShower { return protoShower{w.defaults, shownMin / 2} }
 
 // value reads one value of the wire type that the field has.
 func (w *protoWalk) value(f *protoField, plan *protoFieldPlan, b []byte) int {
@@ -193,7 +252,7 @@ func (w *protoWalk) value(f *protoField, plan *protoFieldPlan, b []byte) int {
 	}
 	bits, n := consumeNumber(f.wire, b)
 	if n >= 0 && plan != nil {
-		w.found(plan, protoNumber(f.desc, bits), bits == 0)
+		w.found(plan, protoNumber(f, bits), bits == 0)
 	}
 	return n
 }
@@ -216,25 +275,25 @@ func (w *protoWalk) content(f *protoField, plan *protoFieldPlan, b []byte) bool 
 			w.unusual = w.unusual || plan.seen == w.number
 			plan.seen = w.number
 			w.set(plan, f.message.known.time(secondsOf(b)))
+		} else if plan != nil && len(plan.paths.Here) > 0 {
+			w.showMessage(plan, b)
 		}
-	case f.text && !utf8.Valid(b):
+	case f.text && !isUTF8(b, 0, len(b)):
 		return false
-	case plan != nil && f.kind == protoreflect.StringKind:
-		w.found(plan, query.StringValue(b), len(b) == 0)
 	case plan != nil:
-		w.found(plan, query.BytesValue(b), len(b) == 0)
+		w.found(plan, protoBytes(f, b), len(b) == 0)
 	}
 	return true
 }
 
-// packed reads numbers that are packed together. No path leads to one of them.
-func (w *protoWalk) packed(f *protoField, b []byte) int {
+// packed reads numbers that are packed together.
+func (w *protoWalk) packed(f *protoField, plan *protoFieldPlan, b []byte) int {
 	content, n := protowire.ConsumeBytes(b)
 	if n < 0 {
 		return n
 	}
 	for len(content) > 0 {
-		_, used := consumeNumber(f.wire, content)
+		used := w.next(f, plan, content)
 		if used < 0 {
 			return -1
 		}
@@ -256,13 +315,21 @@ func consumeNumber(wire protowire.Type, b []byte) (bits uint64, n int) {
 	return protowire.ConsumeFixed64(b)
 }
 
+// protoBytes is the value of a string, or of bytes.
+func protoBytes(f *protoField, b []byte) query.Value {
+	if f.kind == protoreflect.StringKind {
+		return query.StringValue(b)
+	}
+	return query.BytesValue(b)
+}
+
 // protoNumber is what the bits of a number say.
-func protoNumber(desc protoreflect.FieldDescriptor, bits uint64) query.Value {
-	switch desc.Kind() {
+func protoNumber(f *protoField, bits uint64) query.Value {
+	switch f.kind {
 	case protoreflect.BoolKind:
 		return query.BoolValue(bits != 0)
 	case protoreflect.EnumKind:
-		return protoEnum(desc, protoreflect.EnumNumber(int32(bits)))
+		return protoEnum(f.desc, protoreflect.EnumNumber(int32(bits)))
 	case protoreflect.Int32Kind, protoreflect.Sfixed32Kind:
 		return query.IntValue(int64(int32(bits)))
 	case protoreflect.Sint32Kind:
