@@ -14,6 +14,9 @@ const (
 	exponentMax     = 9999 // and so is one with a larger exponent
 	plainDigitsMax  = 80   // digits before the point that are shown without an exponent: 256 bits have 78
 	floatDigits     = 15   // so many digits always survive a float64
+	plainZerosMax   = 5    // after the point that are shown without an exponent
+
+	everyByte = 0x0101010101010101
 )
 
 // NumberValue is exactly what a well-formed JSON number says, such as 7, 19.99 or 1999e-2. It keeps text.
@@ -48,7 +51,6 @@ func NumberValue(text []byte) Value {
 // setShortNumber makes the zero Value v what NumberValue makes of b[from:], if that has no exponent and at most eight
 // bytes besides its sign. It converts them as one word, because the end of a loop over digits is hard to predict.
 func (v *Value) setShortNumber(b []byte, from int) bool {
-	const everyByte = 0x0101010101010101
 	size, sign := len(b)-from, int64(1)
 	if b[from] == '-' {
 		size, sign = size-1, -1
@@ -81,10 +83,19 @@ func eightDigits(w uint64) int64 {
 	return int64(w * (10000<<32 + 1) >> 32)
 }
 
+// spreadDigits is the reverse of eightDigits.
+func spreadDigits(n uint64) uint64 {
+	fours := n/10000 | n%10000<<32
+	high := fours * 10486 >> 20 & 0x0000007f0000007f // each divided by 100
+	pairs := high | (fours-high*100)<<16
+	high = pairs * 103 >> 10 & 0x000f000f000f000f // and by 10
+	return high | (pairs-high*10)<<8
+}
+
 // longNumber is NumberValue for many digits or an exponent.
 func longNumber(text []byte) Value {
 	switch d, ok := readWide(text); {
-	case ok && d.places > 0 && text[len(text)-1] != '0':
+	case ok && d.takesHint(text):
 		return d.value(text)
 	case ok && d.places == 0 && d.high == 0 && !d.negative:
 		return UintValue(d.low)
@@ -267,7 +278,7 @@ func (d digits) appendTo(b []byte, plainMax int) []byte {
 		b = append(b, '-')
 	}
 	exponent := 0
-	if d.point < -5 || d.point > max(plainMax, len(d.text)) {
+	if d.point < -plainZerosMax || d.point > max(plainMax, len(d.text)) {
 		exponent, d.point = d.point-1, 1
 	}
 	whole := min(max(d.point, 0), len(d.text))

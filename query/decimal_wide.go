@@ -20,7 +20,6 @@ type wideDecimal struct {
 
 // readWide takes a well-formed number, unless it has an exponent or is too long. It converts eight digits at once.
 func readWide(text []byte) (d wideDecimal, ok bool) {
-	const everyByte = 0x0101010101010101
 	i := 0
 	if text[0] == '-' {
 		i, d.negative = 1, true
@@ -79,7 +78,14 @@ func (v *Value) wide() (d wideDecimal, ok bool) {
 	return v.digits(buf[:0]).wide()
 }
 
-// value is the Decimal of d's text, which has more digits than a float64 holds, and whose fraction does not end in 0.
+// takesHint reports whether d's text is of a Decimal that may have a hint: it is not whole, and no zero at its end
+// hides that it fits into a sum.
+func (d wideDecimal) takesHint(text []byte) bool {
+	return d.places > 0 && (text[len(text)-1] != '0' ||
+		(d.places <= sumPlaces && d.high == 0 && d.low%uint64(powersOfTen[d.places]) != 0))
+}
+
+// value is the Decimal of d's text, which has more digits than a float64 holds, and takes a hint.
 func (d wideDecimal) value(text []byte) Value {
 	return Value{kind: Decimal, nanos: d.hint(), bits: math.Float64bits(d.float()), text: text}
 }
@@ -94,7 +100,7 @@ func (v *Value) hintedPlaces() int { return int(uint8(v.nanos)) }
 func (v *Value) hinted() (d wideDecimal, ok bool) {
 	f, places := math.Float64frombits(v.bits), v.hintedPlaces()
 	scaled := math.Abs(f) * math.Pow10(places) // off by a few thousand at most
-	if places == 0 || scaled >= 1<<62 {
+	if v.kind != Decimal || places == 0 || scaled >= 1<<62 {
 		return d, false
 	}
 	n := int64(scaled)
@@ -132,6 +138,45 @@ func (d wideDecimal) digits(buf []byte) digits {
 		z.sign = -1
 	}
 	return z
+}
+
+// isTiny reports whether d has more zeros after its point than are shown without an exponent.
+func (d wideDecimal) isTiny() bool {
+	return d.places > plainZerosMax && d.isBelow(d.places-plainZerosMax-1)
+}
+
+// isBelow reports whether d has at most so many digits.
+func (d wideDecimal) isBelow(digits int) bool {
+	limit := &widePowers[digits]
+	_, borrow := bits.Sub64(d.low, limit.low, 0)
+	_, borrow = bits.Sub64(d.high, limit.high, borrow)
+	return borrow != 0
+}
+
+// wideTextBytes is the space that appendPlain needs: a sign, a point, and digits in five words.
+const wideTextBytes = 2 + 5*8
+
+// appendPlain appends a number that has a fraction, with all its places. It converts eight digits at once.
+func (d wideDecimal) appendPlain(b []byte) []byte {
+	var buf [wideTextBytes]byte
+	var word uint64
+	at, point := len(buf), len(buf)-d.places
+	for high, low := d.high, d.low; high|low != 0 || at >= point; {
+		if high == 0 {
+			low, word = low/1e8, low%1e8
+		} else {
+			low, word = bits.Div64(high%1e8, low, 1e8)
+			high /= 1e8
+		}
+		at, word = at-8, spreadDigits(word)
+		binary.LittleEndian.PutUint64(buf[at:], word|'0'*everyByte)
+	}
+	at = min(at+bits.TrailingZeros64(word)/8, point-1)
+	if d.negative {
+		at--
+		buf[at] = '-'
+	}
+	return append(append(append(b, buf[at:point]...), '.'), buf[point:]...)
 }
 
 // float is the nearest float64.
@@ -209,9 +254,9 @@ func (z *longDecimal) dropZeros() {
 
 // wide is z if that has at most 38 digits.
 func (z *longDecimal) wide() (d wideDecimal, ok bool) {
-	w, limit := &z.words, &widePowers[exactDigitsMax]
-	below := w[1] < limit.high || (w[1] == limit.high && w[0] < limit.low)
-	return wideDecimal{w[1], w[0], z.places, z.negative}, below && w[2]|w[3] == 0 && z.places <= exactDigitsMax
+	w := &z.words
+	d = wideDecimal{w[1], w[0], z.places, z.negative}
+	return d, d.isBelow(exactDigitsMax) && w[2]|w[3] == 0 && z.places <= exactDigitsMax
 }
 
 // reciprocal is that of a power of ten, rounded down: its first 64 bits times 2^exponent.

@@ -52,6 +52,62 @@ func TestWideResultsAreExactOrTheNearestFloat(t *testing.T) {
 	}
 }
 
+func TestPlainTextHasAllPlaces(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 5000 {
+		d := wideDecimal{places: 1 + random.IntN(exactDigitsMax), negative: random.IntN(2) == 0}
+		n := new(big.Int)
+		for range 1 + random.IntN(exactDigitsMax) {
+			digit := []int64{0, 9, random.Int64N(10)}[random.IntN(3)]
+			d = d.times(10, uint64(digit))
+			n.Add(n.Mul(n, big.NewInt(10)), big.NewInt(digit))
+		}
+		want := new(big.Rat).SetFrac(n, reciprocals[d.places].power).FloatString(d.places)
+		if d.negative {
+			want = "-" + want
+		}
+		if got := string(d.appendPlain(nil)); got != want {
+			t.Fatalf("%+v is %s, want %s", d, got, want)
+		}
+	}
+}
+
+func TestLongNumbersAreRoundedAsTheirDigits(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	c := newCalculator(nil, nil, nil)
+	for range 20_000 {
+		c.reset()
+		v := NumberValue([]byte(randomWideText(random)))
+		places, r := random.IntN(20), rounding(random.IntN(4))
+		if _, small := v.small(); small || v.kind != Decimal {
+			continue
+		}
+		got, want := c.round(&v, places, r), c.digitsValue(v.digits(nil).round(places, r))
+		if got.kind != want.kind || got.bits != want.bits || string(got.text) != string(want.text) {
+			t.Fatalf("%s to %d places in way %d: %+v, want %+v", v.text, places, r, got, want)
+		}
+	}
+}
+
+func TestMomentsOfWordsAreThoseOfBigIntegers(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 1000 {
+		var got, want, one moments
+		for range 8 {
+			v := NumberValue([]byte(randomWideText(random)))
+			one.set(&v)
+			want.add(&one, new(big.Int))
+			if !got.addWord(&v, new([4]big.Word)) {
+				got.add(&one, new(big.Int))
+			}
+			if got.count != want.count || got.places != want.places ||
+				got.sum.Cmp(&want.sum) != 0 || got.squares.Cmp(&want.squares) != 0 {
+				t.Fatalf("after %s: %+v, want %+v", v.AppendJSON(nil), got, want)
+			}
+		}
+	}
+}
+
 func TestSumsTakeDecimalsAsTheirDigits(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 2000 {

@@ -125,8 +125,8 @@ func (c *calculator) calculateLarge(op byte, v, w *Value) Value {
 
 // finite is f as a result.
 func finite(f float64) Value {
-	if v := FloatValue(f); v.kind == Float {
-		return v
+	if math.Abs(f) <= math.MaxFloat64 {
+		return Value{kind: Float, bits: math.Float64bits(f)}
 	}
 	return unfit
 }

@@ -26,27 +26,10 @@ func (v *Value) small() (d smallDecimal, ok bool) {
 		scaled := math.Float64frombits(v.bits) * float64(powersOfTen[v.places])
 		return smallDecimal{int64(math.RoundToEven(scaled)), int(v.places)}, true
 	case v.kind == Decimal && len(v.text) < len(powersOfTen): // such as one that was stored
-		return readSmall(v.text)
+		w, ok := readWide(v.text)
+		return w.small(), ok
 	}
 	return d, false
-}
-
-// readSmall takes a number of at most 18 digits, unless it has an exponent.
-func readSmall(text []byte) (d smallDecimal, ok bool) {
-	for i, c := range text {
-		switch {
-		case c == '.':
-			d.places = len(text) - i - 1
-		case c-'0' <= 9:
-			d.n = d.n*10 + int64(c-'0')
-		case c != '-':
-			return d, false
-		}
-	}
-	if text[0] == '-' {
-		d.n = -d.n
-	}
-	return d, true
 }
 
 // apply calculates x op y, unless that overflows or divides by 0.
@@ -117,10 +100,11 @@ func (c *calculator) setSmall(v *Value, d smallDecimal) {
 		v.kind, v.bits = Int, uint64(d.n)
 		return
 	}
-	text := c.smallText(d)
+	w := d.wide()
+	text := c.plainText(w)
 	switch {
-	case len(text) > len("-.")+floatDigits && d.n%10 != 0:
-		*v = d.wide().value(text)
+	case len(text) > len("-.")+floatDigits && w.takesHint(text):
+		*v = w.value(text)
 	case len(text) > floatDigits+1:
 		*v = NumberValue(text)
 	default:
@@ -133,26 +117,17 @@ func (d smallDecimal) wide() wideDecimal {
 	return wideDecimal{low: uint64(max(d.n, -d.n)), places: d.places, negative: d.n < 0}
 }
 
-// smallText writes a number that has a fraction, from its last digit to its first.
-func (c *calculator) smallText(d smallDecimal) []byte {
-	const most = len("-9.223372036854775808")
-	c.texts = c.grow(c.texts, most)
-	text := c.keep(c.texts[:len(c.texts)+most])
-	i, point := most, most-1-d.places
-	for n := uint64(max(d.n, -d.n)); n > 0 || i >= point; {
-		i--
-		if i == point {
-			text[i] = '.'
-			continue
-		}
-		text[i] = '0' + byte(n%10)
-		n /= 10
+// small is for up to 18 digits.
+func (d wideDecimal) small() smallDecimal {
+	if d.negative {
+		return smallDecimal{-int64(d.low), d.places}
 	}
-	if d.n < 0 {
-		i--
-		text[i] = '-'
-	}
-	return text[i:]
+	return smallDecimal{int64(d.low), d.places}
+}
+
+// plainText writes a number that has a fraction, without an exponent.
+func (c *calculator) plainText(d wideDecimal) []byte {
+	return c.keep(d.appendPlain(c.grow(c.texts, wideTextBytes)))
 }
 
 // exact reports whether d has at most 38 digits, with the zeros between them and the point.
@@ -201,12 +176,22 @@ func (c *calculator) calculateWide(op byte, v, w *Value) (Value, bool) {
 	if !isExact {
 		return finite(z.float()), true
 	}
-	var buf digitBuffer
-	text := c.keep(d.digits(buf[:0]).appendTo(c.texts, exactDigitsMax))
-	if d.places > 0 && len(text) > len("-.")+floatDigits {
-		return d.value(text), true
+	return c.wideValue(d), true
+}
+
+// wideValue is d, whose fraction does not end in 0.
+func (c *calculator) wideValue(d wideDecimal) Value {
+	var text []byte
+	if d.places > 0 && !d.isTiny() {
+		text = c.plainText(d)
+	} else {
+		var buf digitBuffer
+		text = c.keep(d.digits(buf[:0]).appendTo(c.texts, exactDigitsMax))
 	}
-	return NumberValue(text), true
+	if d.places > 0 && len(text) > len("-.")+floatDigits {
+		return d.value(text)
+	}
+	return NumberValue(text)
 }
 
 // divideWide is calculateWide for % and //.

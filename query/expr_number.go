@@ -95,15 +95,29 @@ func (c *calculator) round(v *Value, places int, r rounding) Value {
 	if d, ok := v.small(); ok && places >= d.places {
 		return *v
 	} else if ok && places >= 0 {
-		unit := powersOfTen[d.places-places]
-		n, rest := d.n/unit, d.n%unit
-		if rest != 0 && r.grows(rest < 0, 2*max(rest, -rest) >= unit) {
-			n += int64(cmp.Compare(rest, 0))
-		}
-		return c.smallValue(smallDecimal{n, places})
+		w := d.wide()
+		w.low, w.places = r.divide(w, places), places
+		return c.smallValue(w.small())
+	}
+	if d, ok := v.hinted(); ok && places >= 0 && d.places > places && d.places-places < len(powersOfTen) {
+		z := longDecimal{places: places, negative: d.negative}
+		z.words[0] = r.divide(d, places)
+		z.dropZeros()
+		d, _ = z.wide()
+		return c.wideValue(d)
 	}
 	var buf digitBuffer
 	return c.digitsValue(v.digits(buf[:0]).round(places, r))
+}
+
+// divide returns the digits of d, which has at most 19, with fewer places.
+func (r rounding) divide(d wideDecimal, places int) uint64 {
+	unit := uint64(powersOfTen[d.places-places])
+	n, rest := d.low/unit, d.low%unit
+	if rest != 0 && r.grows(d.negative, 2*rest >= unit) {
+		n++
+	}
+	return n
 }
 
 // round overwrites d's text.

@@ -25,6 +25,7 @@ type variances struct {
 
 	one, all moments // the number at hand, and those of a row's cells
 	scaled   big.Int
+	words    [4]big.Word
 
 	bytes      int // of the sums of all cells
 	heldBytes  int // their capacity
@@ -42,10 +43,7 @@ type moments struct {
 // set makes them those of one number. A double counts as its shortest digits, and a number with more than 38 digits as
 // the nearest double.
 func (m *moments) set(v *Value) {
-	if small, ok := v.small(); ok {
-		m.sum.SetInt64(small.n)
-		m.places = small.places
-	} else if d, ok := v.wide(); ok && d.high == 0 && d.low%10 != 0 {
+	if d, ok := oneWord(v); ok {
 		m.sum.SetUint64(d.low)
 		if d.negative {
 			m.sum.Neg(&m.sum)
@@ -62,6 +60,45 @@ func (m *moments) set(v *Value) {
 	}
 	m.count = 1
 	m.squares.Mul(&m.sum, &m.sum)
+}
+
+// oneWord is a number whose digits fit into 64 bits, with the places that its moments have.
+func oneWord(v *Value) (d wideDecimal, ok bool) {
+	if d, ok = v.hinted(); ok && d.low%10 != 0 {
+		return d, true
+	}
+	if small, ok := v.small(); ok {
+		return small.wide(), true
+	}
+	d, ok = v.wide()
+	return d, ok && d.high == 0 && d.low%10 != 0
+}
+
+// addWord is set and add for the usual number, which has no more places than an earlier one. It multiplies machine
+// words, which is several times as fast as with big integers. It uses words.
+func (m *moments) addWord(v *Value, words *[4]big.Word) bool {
+	d, ok := oneWord(v)
+	fewer := m.places - d.places
+	if !ok || uint(fewer) >= uint(len(powersOfTen)) || bits.UintSize < 64 {
+		return false
+	}
+	d = d.times(uint64(powersOfTen[fewer]), 0)
+	var square longDecimal
+	square.setProduct(d, d)
+	var n big.Int
+	words[0], words[1] = big.Word(d.low), big.Word(d.high)
+	n.SetBits(words[:2])
+	if d.negative {
+		m.sum.Sub(&m.sum, &n)
+	} else {
+		m.sum.Add(&m.sum, &n)
+	}
+	for i, word := range square.words {
+		words[i] = big.Word(word)
+	}
+	m.squares.Add(&m.squares, n.SetBits(words[:]))
+	m.count++
+	return true
 }
 
 // add uses buf.
@@ -101,21 +138,35 @@ func (s *variances) count(m *moments, sign int) {
 		return
 	}
 	s.savedBytes += sign * (uvarintBytes(m.count) + uvarintBytes(uint64(m.places)))
-	for _, n := range []*big.Int{&m.sum, &m.squares} {
-		bytes := (n.BitLen() + 7) / 8
-		s.bytes += sign * bytes
-		s.heldBytes += sign * cap(n.Bits()) * bits.UintSize / 8
-		s.savedBytes += sign * (uvarintBytes(uint64(bytes)) + bytes)
+	sum, squares := magnitudeBytes(&m.sum), magnitudeBytes(&m.squares)
+	s.bytes += sign * (sum + squares)
+	s.heldBytes += sign * (cap(m.sum.Bits()) + cap(m.squares.Bits())) * (bits.UintSize / 8)
+	s.savedBytes += sign * (uvarintBytes(uint64(sum)) + uvarintBytes(uint64(squares)) + sum + squares)
+}
+
+// magnitudeBytes is len(n.Bytes()). BitLen would be slower, because its time must not depend on the number.
+func magnitudeBytes(n *big.Int) int {
+	words := n.Bits()
+	if len(words) == 0 {
+		return 0
 	}
+	return (len(words)*bits.UintSize - bits.LeadingZeros(uint(words[len(words)-1])) + 7) / 8
 }
 
 func (s *variances) grow() { s.cells.push(moments{}) }
 
 func (s *variances) add(c int32, m *measure, values []Value, _ uint64) {
-	if v := &values[m.place]; m.accepts(v) {
-		s.one.set(v)
-		s.addTo(c, &s.one)
+	v := &values[m.place]
+	if !m.accepts(v) {
+		return
 	}
+	at := s.cells.at(c)
+	s.count(at, -1)
+	if !at.addWord(v, &s.words) {
+		s.one.set(v)
+		at.add(&s.one, &s.scaled)
+	}
+	s.count(at, 1)
 }
 
 func (s *variances) addTo(c int32, other *moments) {
