@@ -50,6 +50,8 @@ type aheadPage struct {
 	bug     any    // a helper's panic
 	held    int    // bytes
 
+	overtaken bool // messages before it were deleted, which also counts only if the scan gets this far
+
 	taken, busy bool // under readAhead.mu
 }
 
@@ -99,6 +101,7 @@ func (a *readAhead) yieldPages(s *scan, rest []extent, yield func(*query.Message
 	var m query.Message
 	for rest = a.read(s, rest); len(a.queue) > 0; rest = a.read(s, rest) {
 		p := a.next()
+		s.overtaken = s.overtaken || p.overtaken
 		if s.err = p.err; s.err != nil {
 			return false
 		}
@@ -155,7 +158,10 @@ func (a *readAhead) readPage(s *scan, at *extent) (p *aheadPage) {
 	p.reset()
 	p.of, p.before = at, *at
 	p.packs = s.within == nil && at.current == nil // those look at the messages to go on
+	overtaken := s.overtaken
+	s.overtaken = false
 	p.err = s.fill(&p.scanPage, at, scanPageMessages, scanPageBytes)
+	p.overtaken, s.overtaken = s.overtaken, overtaken
 	bytes := len(p.bytes) + p.packed.plainBytes
 	p.taken = p.err != nil || bytes > scanKeptBytes // its decoder would take too long to give way
 	p.decoded.Reset(a.wanted, p.count(), min(bytes, scanKeptBytes))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -79,6 +80,7 @@ type aheadRun struct {
 	produced atomic.Uint64
 	budget   int64
 	damaged  int    // the number of a section of partition 1; 0: none
+	floor    uint64 // of partition 1, from the first read on
 	onRead   func() // may be nil
 	send     func([]byte) <-chan struct{}
 
@@ -121,6 +123,9 @@ func (f *aheadRun) Read(s record.Stream, at, end uint64, _ bool, visit func(reco
 	}
 	if f.onRead != nil {
 		f.onRead()
+	}
+	if s.Partition == 1 && at < f.floor {
+		return at, nil
 	}
 	for more := true; more && at < end; {
 		sec := dirtyLog()[at/dirtyEach]
@@ -222,6 +227,17 @@ func TestDamageCountsOnlyIfTheQueryComesToIt(t *testing.T) {
 	f.damaged = 12
 	f.wantSame(4, sumDirty, fmt.Sprint("at offset ", f.damaged*dirtyEach))
 	f.wantSame(4, fmt.Sprint("SELECT n FROM t LIMIT ", dirtyMessages), `"truncated":false`)
+}
+
+func TestDeletedMessagesCountOnlyIfTheQueryComesToThem(t *testing.T) {
+	f := newAheadRun(t)
+	f.floor = 2 * dirtyEach
+	f.produceTo("t", 1, slices.Repeat([]string{"{}"}, 3*dirtyEach)...)
+	f.commit(func(s *engine.Shard, b *record.Batch) (any, error) {
+		return s.Floors().CutBefore(b, f.topic("t").Partition(1), engine.Mark{Offset: f.floor})
+	})
+	f.wantSame(4, sumDirty, "deleted while the query ran")
+	f.wantSame(4, fmt.Sprint("SELECT _offset FROM t LIMIT ", dirtyMessages*9/10), `"truncated":false`)
 }
 
 func TestAShortQueryCallsNoHelper(t *testing.T) {
