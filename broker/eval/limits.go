@@ -48,7 +48,7 @@ const (
 const (
 	aheadAfterBytes = 4 << 20                // that a scan reads first, so that a short one pays nothing
 	aheadHelpersMax = 3                      // of one query; more would wait for its own worker, which does a quarter
-	aheadPagesEach  = 4                      // in the queue, for each of them
+	aheadPagesEach  = 6                      // in the queue, for each of them
 	aheadCalm       = 100 * time.Millisecond // without a producer, until they come back
 )
 

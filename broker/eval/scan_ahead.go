@@ -15,8 +15,11 @@ import (
 // readAhead lets a long scan use idle cores.
 //
 // The task's own worker reads a few pages ahead, and evaluates all pages in order. Meanwhile lent workers, its helpers,
-// decompress and decode those at the far end of the queue. A page that no helper has taken is evaluated as ever, so the
-// task waits only if it catches up with a page in progress, and helpers may leave at any time.
+// decompress and decode those at the far end of the queue. A page that no helper has taken is evaluated as ever, so
+// helpers may leave at any time.
+//
+// A worker has a thread of its own, and waking it costs as much as a tenth of a page. So a helper is called only for
+// several pages, and a task that catches up with a page in progress decodes a later one instead of waiting.
 type readAhead struct {
 	task  *Task
 	query *SQLQuery
@@ -139,7 +142,7 @@ func (a *readAhead) read(s *scan, rest []extent) []extent {
 		failed := p.err != nil // before a helper has the page
 		a.mu.Lock()
 		a.queue = append(a.queue, p)
-		if a.helpers < helpers && len(a.queue) > 1 && pool.lend(a.help) {
+		if a.helpers < helpers && a.untaken() >= aheadPagesEach/2 && pool.lend(a.help) {
 			a.helpers++
 		}
 		bytes := a.held + a.decoderBytes
@@ -147,6 +150,15 @@ func (a *readAhead) read(s *scan, rest []extent) []extent {
 		a.off = failed || !a.hasMemory(bytes-a.claim.bytes) || !a.claim.resize(bytes)
 	}
 	return rest
+}
+
+func (a *readAhead) untaken() (pages int) {
+	for _, p := range a.queue {
+		if !p.taken {
+			pages++
+		}
+	}
+	return pages
 }
 
 func (a *readAhead) readPage(s *scan, at *extent) (p *aheadPage) {
@@ -178,7 +190,9 @@ func (a *readAhead) next() *aheadPage {
 	p := a.queue[0]
 	a.queue = slices.Delete(a.queue, 0, 1)
 	for p.busy {
-		a.finished.Wait()
+		if !a.decodeLast() {
+			a.finished.Wait()
+		}
 	}
 	a.mu.Unlock()
 	if p.bug != nil {
@@ -229,22 +243,30 @@ func (a *readAhead) end() {
 func (a *readAhead) help() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	for a.decodeLast() {
+		a.finished.Signal()
+	}
+	a.helpers--
+	a.finished.Signal()
+}
+
+// decodeLast decodes the page that take gives, if there is one. It releases a.mu meanwhile.
+func (a *readAhead) decodeLast() bool {
+	p := a.take()
+	if p == nil {
+		return false
+	}
 	d := new(helperDecoder)
 	if last := len(a.decoders) - 1; last >= 0 {
 		d, a.decoders = a.decoders[last], a.decoders[:last]
 	}
-	for p := a.take(); p != nil; p = a.take() {
-		a.mu.Unlock()
-		before := d.bytes
-		a.decode(d, p)
-		a.mu.Lock()
-		p.busy = false
-		a.decoderBytes += d.bytes - before
-		a.finished.Signal()
-	}
-	a.decoders = append(a.decoders, d)
-	a.helpers--
-	a.finished.Signal()
+	a.mu.Unlock()
+	before := d.bytes
+	a.decode(d, p)
+	a.mu.Lock()
+	p.busy = false
+	a.decoders, a.decoderBytes = append(a.decoders, d), a.decoderBytes+d.bytes-before
+	return true
 }
 
 // take returns the page that the task needs last, or nil if the helper has to leave.
