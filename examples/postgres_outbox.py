@@ -30,19 +30,19 @@ UPDATE outbox SET batch = %s WHERE id IN (
 )
 """
 MARKED = """
-SELECT batch, topic, key, value::text, floor(extract(epoch FROM created_at) * 1000)::bigint
+SELECT batch, topic, key, value::text, floor(extract(epoch FROM created_at) * 1000)::bigint, id
 FROM outbox WHERE batch IS NOT NULL ORDER BY id
 """
 
 
-def next_batch(db: psycopg.Connection, stored: str | None) -> list[tuple[Any, ...]]:
+def next_batch(db: psycopg.Connection, name: str, stored: str | None) -> list[tuple[Any, ...]]:
     """Deletes the batch that is stored. Only one is marked at a time, so all copies get the same rows."""
     with db.transaction():
         db.execute("SELECT pg_advisory_xact_lock('outbox'::regclass::bigint)")
         db.execute("DELETE FROM outbox WHERE batch = %s", [stored])
         if rows := db.execute(MARKED).fetchall():
             return rows
-        db.execute(MARK, [str(uuid4())])
+        db.execute(MARK, [f"{name} {uuid4()}"])
         return db.execute(MARKED).fetchall()
 
 
@@ -50,14 +50,23 @@ def move_batch(db: psycopg.Connection, client: ayder.Client, name: str) -> bool:
     """Returns whether there was one."""
     # The key is read before the rows. So if another copy stores them first, the cas no longer matches.
     last = client.get("outbox", name)
-    rows = next_batch(db, last.text if last else None)
+    rows = next_batch(db, name, last.text if last else None)
     if not rows:
         return False
-    ops = [ayder.op.put("outbox", name, rows[0][0], cas=last.cas if last else 0, history=last and last.history)]
-    for _, topic, key, value, ts_ms in rows:
+    batch = rows[0][0]
+    if (owner := batch.rpartition(" ")[0]) != name:  # Only that name's key shows whether the batch is stored.
+        sys.exit(f"this outbox has a batch under the name {owner}, so run the program with that name")
+    ops = [ayder.op.put("outbox", name, batch, cas=last.cas if last else 0, history=last and last.history)]
+    for _, topic, key, value, ts_ms, _ in rows:
         ops.append(ayder.op.produce(topic, ayder.Message(value, key=key, ts_ms=ts_ms)))
-    with suppress(ayder.CasMismatchError, ayder.UncertainError):  # The next read of the key tells what has happened.
+    try:
         client.atomic(ops)
+    except ayder.CasMismatchError, ayder.UncertainError:
+        pass  # The next read of the key tells what has happened.
+    except ayder.ServerError as error:
+        if index := error.details.get("index"):
+            sys.exit(f"Ayder refuses the outbox row with the id {rows[index - 1][-1]}: {error}")
+        raise
     return True
 
 

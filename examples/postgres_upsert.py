@@ -2,11 +2,12 @@
 
     PGDATABASE=shop python3 postgres_upsert.py TOPIC TABLE
 
-The table's primary key is the text column _key, for the message's key. The other columns get the fields of their names.
+The table's primary key is the text column _key, for the message's key. Each field needs a column of its name.
 The rows and the cursor change in one transaction, so a kill loses nothing, and copies of the program take turns.
 To refill the table, delete its row in ayder_cursors. docs/guide/postgresql.md has the tables.
 """
 
+import json
 import os
 import sys
 import time
@@ -22,6 +23,9 @@ import ayder
 def write(db: psycopg.Connection, table: str, rows: dict[str, str | None]) -> None:
     """PostgreSQL parses the JSON, so that no number is rounded on the way. None deletes a row."""
     names = [column.name for column in db.execute(t"SELECT * FROM {table:i} LIMIT 0").description or ()]
+    for key, value in rows.items():
+        if value and (unknown := json.loads(value).keys() - names):  # A misspelt column would silently stay NULL.
+            sys.exit(f"{table} has no column for the fields {sorted(unknown)} of the key {key}, only {names}")
     updates = sql.SQL(", ").join([t"{name:i} = excluded.{name:i}" for name in names])
     db.execute(t"DELETE FROM {table:i} WHERE _key = ANY({[key for key in rows if rows[key] is None]})")
     db.execute(t"""
@@ -46,8 +50,11 @@ def catch_up(db: psycopg.Connection, client: ayder.Client, topic: ayder.Topic, t
 
 
 def sync(db: psycopg.Connection, client: ayder.Client, name: str, table: str) -> None:
-    db.execute(t"INSERT INTO ayder_cursors VALUES ({table}, NULL, now()) ON CONFLICT DO NOTHING")
-    [(cursor,)] = db.execute(t"SELECT cursor FROM ayder_cursors WHERE target = {table} FOR UPDATE")
+    db.execute(t"INSERT INTO ayder_cursors (target, synced_at) VALUES ({table}, now()) ON CONFLICT DO NOTHING")
+    [(cursor, last_file)] = db.execute(t"SELECT cursor, filenode FROM ayder_cursors WHERE target = {table} FOR UPDATE")
+    [(file,)] = db.execute(t"SELECT pg_relation_filenode(quote_ident({table})::regclass)")
+    if file != last_file:  # The table was truncated, or dropped and created again.
+        cursor = None
     topic = client.describe_topic(name)
     if not topic.compact:
         sys.exit(f"{name} is not a compacted topic")
@@ -60,9 +67,11 @@ def sync(db: psycopg.Connection, client: ayder.Client, name: str, table: str) ->
     [(away,)] = db.execute(t"SELECT clock_timestamp() - synced_at FROM ayder_cursors WHERE target = {table}")
     # After a long time away, compaction may have removed a tombstone that was never read.
     if not cursor or away.total_seconds() * 1000 > topic.details["compaction"]["tombstone_ms"] / 2:
-        db.execute(t"DELETE FROM {table:i}")
+        db.execute(t"DELETE FROM {table:i} WHERE _key IS NOT NULL")  # This fails if TABLE names an unrelated table.
         cursor = catch_up(db, client, topic, table, None)
-    db.execute(t"UPDATE ayder_cursors SET cursor = {cursor}, synced_at = now() WHERE target = {table}")
+    db.execute(t"""
+        UPDATE ayder_cursors SET cursor = {cursor}, filenode = {file}, synced_at = now() WHERE target = {table}
+    """)
 
 
 if len(sys.argv) != 3:

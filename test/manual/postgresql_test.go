@@ -35,6 +35,8 @@ func TestRealPostgreSQL(t *testing.T) {
 	s.sendMoreThanARequestHolds()
 	s.killUnderLoad()
 	s.checkTopic()
+	s.makeMistakes()
+	s.emptyTheTable()
 	s.missADeletion()
 	s.replaceTheLiveTable()
 }
@@ -305,6 +307,26 @@ func (s *shop) checkTopic() {
 	s.t.Logf("%d messages, after %d and %d kills", count, s.outbox.kills, s.upsert.kills)
 }
 
+// makeMistakes wants the programs to say what is wrong, and to change nothing.
+func (s *shop) makeMistakes() {
+	s.outbox.kill()
+	testkit.Must(s.t, s.ayder.CreateTopicWith(s.t.Context(), "empty", client.TopicOptions{Compact: true}))
+	s.sql(`CREATE TABLE misspelt (_key text PRIMARY KEY, customer text, orders bigint, spend numeric);
+		INSERT INTO outbox (id, topic, key) OVERRIDING SYSTEM VALUE VALUES (-2, 'large', 'k'), (-1, 'empty', NULL)`)
+	s.outbox.refuses("shop", "the outbox row with the id -1: 400 key_required")
+	s.sql("DELETE FROM outbox WHERE id = -1")
+	s.outbox.refuses("shpo", "has a batch under the name shop")
+	s.upsert.refuses("customer_totals misspelt", "no column for the fields ['spent']")
+	s.upsert.refuses("empty orders", `column "_key" does not exist`)
+	s.outbox.start()
+	s.awaitTotals("true")
+}
+
+func (s *shop) emptyTheTable() {
+	s.sql("TRUNCATE totals")
+	s.awaitTotals("true")
+}
+
 // missADeletion leaves a row whose tombstone is gone, as after two days without the program.
 func (s *shop) missADeletion() {
 	s.upsert.kill()
@@ -359,11 +381,24 @@ func startExample(r *pageReader, addr, command string) *example {
 }
 
 // start adds a copy.
-func (e *example) start() {
-	script := fmt.Sprintf("%scd %q\nAYDER_SERVER=%s exec %s", e.r.exports, e.r.dir, e.proxy, e.command)
+func (e *example) start() { e.copies = append(e.copies, e.spawn(e.command)) }
+
+// refuses runs the program with other arguments, and wants it to fail with a message.
+func (e *example) refuses(args, message string) {
+	e.r.t.Helper()
+	program, _, _ := strings.Cut(e.command, ".py ")
+	p := e.spawn(program + ".py " + args)
+	defer p.Kill()
+	if code, err := p.Exit(testkit.HangGuard); err != nil || code == 0 || !strings.Contains(p.Log(), message) {
+		e.r.t.Errorf("%s.py %s: exit code %d, %v, and want %q in:\n%s", program, args, code, err, message, p.Log())
+	}
+}
+
+func (e *example) spawn(command string) *proc.Process {
+	script := fmt.Sprintf("%scd %q\nAYDER_SERVER=%s exec %s", e.r.exports, e.r.dir, e.proxy, command)
 	p, err := proc.Spawn(proc.Command{Argv: []string{"sh", "-ec", script}, Env: proc.Environment()})
 	testkit.Must(e.r.t, err)
-	e.copies = append(e.copies, p)
+	return p
 }
 
 // kill sends SIGKILL to all copies.
