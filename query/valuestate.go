@@ -60,7 +60,10 @@ func appendValue(b []byte, v Value) []byte {
 
 // appendColumn is appendValue for a state that 0.8.0 did not have, which can keep a Time zoneless.
 func appendColumn(b []byte, v *Value) []byte {
-	if v.variant == zoneless {
+	switch {
+	case v.kind == String && !hasMark(v.text): // the most common, without a copy of v
+		return appendBytes(b, String, v.text)
+	case v.variant == zoneless:
 		return appendParts(b, storedZoneless, *v)
 	}
 	return appendValue(b, *v)
