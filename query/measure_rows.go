@@ -45,8 +45,8 @@ func (s *keptRows) text(id int32) []byte { return s.texts.get(s.rows.at(id).text
 
 // shownValue is the last of a row's values.
 func shownValue(row []byte) (v Value) {
-	for r := codec.NewReader(row); r.Len() > 0; {
-		v = readValue(&r)
+	for len(row) > 0 {
+		row = v.load(row)
 	}
 	if v.kind == Missing {
 		return NullValue()

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 
-	"ayder/internal/codec"
 	"ayder/internal/jsonscan"
 )
 
@@ -287,10 +286,13 @@ func (r *groupRow) read(a *aggregation) bool { return r.readGroup(a, a.next(), a
 func (r *groupRow) readGroup(a *aggregation, g *group, cells []int32) bool {
 	r.calc.reset()
 	r.counts.row++
-	key := codec.NewReader(a.keys.get(g.key))
+	key := a.keys.get(g.key)
 	r.digits = r.digits[:0]
 	for i := range r.Groups {
-		r.values[i] = r.exactly(readValue(&key))
+		key = r.values[i].load(key)
+		if r.values[i].kind == Float {
+			r.values[i] = r.exactly(r.values[i])
+		}
 	}
 	for i := range r.Aggregates {
 		v, fits := a.result(cells, i)
@@ -319,9 +321,6 @@ func (r *groupRow) work(a *aggregation) int {
 
 // exactly makes a decimal of a short fraction. A key holds 1.1 as a float, with which arithmetic would be rounded.
 func (r *groupRow) exactly(v Value) Value {
-	if v.kind != Float {
-		return v
-	}
 	from := len(r.digits)
 	r.digits = appendFloat(r.digits, v.Float())
 	if short := NumberValue(r.digits[from:]); short.places > 0 {

@@ -269,16 +269,19 @@ func (r *tableReader) appendRow(b []byte, m *Message) ([]byte, error) {
 // loadKept puts what appendKept made into these slots of values, which then refer to it. Nothing gives nulls.
 func loadKept(values []Value, slots []int, kept []byte) {
 	for _, slot := range slots {
-		v := &values[slot]
-		*v = Value{}
-		if n := v.setCommon(kept); n > 0 {
-			kept = kept[n:]
-		} else if len(kept) > 0 {
-			r := codec.NewReader(kept)
-			*v = readValue(&r)
-			kept = r.Rest()
-		}
+		kept = values[slot].load(kept)
 	}
+}
+
+// load makes v the first of some encoded values, and returns the others.
+func (v *Value) load(b []byte) (rest []byte) {
+	*v = Value{}
+	if n := v.setCommon(b); n > 0 || len(b) == 0 {
+		return b[n:]
+	}
+	r := codec.NewReader(b)
+	*v = readValue(&r)
+	return r.Rest()
 }
 
 // setCommon is readValue for an integer or plain text, made in place in a zero Value. It returns the bytes that it has

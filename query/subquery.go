@@ -1,10 +1,6 @@
 package query
 
-import (
-	"slices"
-
-	"ayder/internal/codec"
-)
+import "slices"
 
 // rowFormat is the Format in which one block of a statement gives its rows to the next: the value of each of these
 // columns in turn, as appendSubqueryColumn encodes it. So the next block reads them like the messages of a topic, but
@@ -32,12 +28,13 @@ type rowDecoder []int
 
 // Decode implements Decoder.
 func (d rowDecoder) Decode(b []byte, dst []Value) error {
-	r := codec.NewReader(b)
+	var unwanted Value
 	for _, place := range d {
-		v := readValue(&r)
+		v := &unwanted
 		if place >= 0 {
-			dst[place] = v
+			v = &dst[place]
 		}
+		b = v.load(b)
 	}
 	return nil
 }
