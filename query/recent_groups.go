@@ -40,10 +40,15 @@ func shortKeyOf(v *Value) (key shortKey, ok bool) {
 	return key, true
 }
 
+// hash has its best bits at the top. An integer is multiplied just once, which spreads consecutive ones evenly.
+func (k shortKey) hash() uint64 {
+	const golden = 0x9E3779B97F4A7C15
+	return (k.tail*golden + k.head) * golden
+}
+
 // entry is where key is, if it is there.
 func (r *recentGroups) entry(key shortKey) *recentGroup {
-	const golden = 0x9E3779B97F4A7C15
-	return &r[(key.head*golden+key.tail)*golden>>(64-recentGroupsBits)]
+	return &r[key.hash()>>(64-recentGroupsBits)]
 }
 
 // onlyCell is the cell of a message in a run without windows.
