@@ -91,10 +91,16 @@ func (a *aggregation) warmKeys(groups []sortEntry) {
 		spans[i] = *a.plain.at(e.id())
 	}
 	for _, s := range spans[:len(groups)] {
-		if key := a.keys.get(s); len(key) > 0 {
-			a.warmed += uint64(key[0] + key[len(key)-1])
-		}
+		a.warmed += warmText(a.keys.get(s))
 	}
+}
+
+// warmText loads both ends of a text.
+func warmText(text []byte) uint64 {
+	if len(text) == 0 {
+		return 0
+	}
+	return uint64(text[0] + text[len(text)-1])
 }
 
 func (a *aggregation) warmMeasures(groups []sortEntry) {
@@ -108,6 +114,28 @@ func (a *aggregation) warmMeasures(groups []sortEntry) {
 				a.warmed += col.tallies.at(e.id()).count + col.tallies.at(e.id()).low
 			case measureMin, measureMax:
 				a.warmed += col.extremes.at(e.id()).best.bits
+			case measureArgMin, measureArgMax:
+				at := col.collector.(*rankedValues).cells.at(e.id())
+				a.warmed += at.shown.bits + at.arrival
+			}
+		}
+	}
+}
+
+// warmKeptTexts follows warmMeasures, which has loaded where they are.
+func (a *aggregation) warmKeptTexts(groups []sortEntry) {
+	for i := range a.cells.columns {
+		switch col := &a.cells.columns[i]; col.op {
+		case measureMin, measureMax:
+			for _, e := range groups {
+				if best := &col.extremes.at(e.id()).best; best.kind == String { // numbers go by their bits
+					a.warmed += warmText(best.text)
+				}
+			}
+		case measureArgMin, measureArgMax:
+			for _, e := range groups {
+				at := col.collector.(*rankedValues).cells.at(e.id())
+				a.warmed += warmText(at.shown.text) + warmText(at.rank.text)
 			}
 		}
 	}
@@ -123,9 +151,9 @@ func (a *aggregation) batchBytes() int {
 const pacedItems = 4096
 
 // paced returns compare, but with a call of pause now and then, so that a long sort gives way to other work.
-func paced(compare func(a, b int32) int, pause func()) func(a, b int32) int {
+func paced[T any](compare func(a, b T) int, pause func()) func(a, b T) int {
 	calls := 0
-	return func(a, b int32) int {
+	return func(a, b T) int {
 		calls++
 		if calls%pacedItems == 0 {
 			pause()

@@ -6,9 +6,9 @@ import (
 )
 
 const (
-	pendingGroupsMin = 16 << 10 // fewer stay in the processor's cache
-	pendingRowBytes  = 512      // of a row's key and texts; a longer row is added at once
-	pendingSlotsMax  = 64       // of a row; a wider one takes longer to copy than its group to load
+	pendingGroupsMin = 4 << 10 // fewer stay in the processor's cache
+	pendingRowBytes  = 512     // of a row's key and texts; a longer row is added at once
+	pendingSlotsMax  = 64      // of a row; a wider one takes longer to copy than its group to load
 )
 
 // pendingRows wait to be added to their groups, which have no window.
@@ -95,6 +95,7 @@ func (a *aggregation) addPending() {
 	}
 	a.warmMeasures(known)
 	a.warmKeys(known)
+	a.warmKeptTexts(known)
 	for i, key := range p.keys[:p.count] {
 		a.arrivals++
 		a.accumulate(a.hashedGroup(hashes[i], key), p.row(i))
