@@ -26,7 +26,9 @@ type LookupTable struct {
 
 	arena      arena
 	answers    keyTable[lookupAnswer]
+	recent     recentRows
 	bytesMax   int  // of those; 0: it forgets none until the next Begin
+	ofQuery    bool // so no journal gets their rows
 	formerKeys bool // they are by the rules of 0.8.0
 
 	stats      LookupStats
@@ -63,13 +65,14 @@ func newLookupTable(r *tableReader) *LookupTable {
 // Open is for a query. The table remembers about so many bytes of answers.
 func (t *LookupTable) Open(source TableSource, bytesMax int) {
 	t.Begin(source, 0)
-	t.bytesMax = bytesMax
+	t.bytesMax, t.ofQuery = bytesMax, true
 }
 
 // Begin is for a step of a pipeline. It keeps earlier answers if they still hold, and have no more than bytesMax.
 func (t *LookupTable) Begin(source TableSource, bytesMax int) {
 	keys, err := source.Keys()
 	t.source, t.err = source, err
+	t.ofQuery, t.recent = false, nil
 	if err != nil {
 		return
 	}
@@ -85,6 +88,7 @@ func (t *LookupTable) Begin(source TableSource, bytesMax int) {
 func (t *LookupTable) forget() {
 	if t.answers.count > 0 {
 		t.arena, t.answers = arena{}, newKeyTable[lookupAnswer]()
+		t.recent = nil
 	}
 }
 
@@ -96,7 +100,7 @@ func (t *LookupTable) Stats() LookupStats { return t.stats }
 
 // MemoryBytes is about what the table holds on the heap, without the index. It takes constant time.
 func (t *LookupTable) MemoryBytes() int {
-	return t.arena.footprint().held + t.answers.footprint().held + cap(t.encoded)
+	return t.arena.footprint().held + t.answers.footprint().held + len(t.recent)*recentRowBytes + cap(t.encoded)
 }
 
 // find returns the row of a key. It is valid until the next call.
@@ -145,10 +149,24 @@ func (t *LookupTable) fetch(key []byte) (row []byte, ok bool) {
 		return nil, false
 	}
 	t.matched = true
+	from := 0
+	if t.ofQuery {
+		from, row = len(row), t.appendParsed(row)
+	}
 	if cap(row) <= arenaChunkBytes {
 		t.encoded = row
 	}
-	return row, true
+	return row[from:], true
+}
+
+// appendParsed appends to a row a form of it that loads as the same values, but without parsing its decimals.
+func (t *LookupTable) appendParsed(row []byte) []byte {
+	r := t.reader
+	loadKept(r.values, r.stored, row)
+	for _, slot := range r.stored {
+		row = appendSubqueryColumn(row, &r.values[slot])
+	}
+	return row
 }
 
 // newest returns nil if the key has no row. The index has only hashes, and spells some keys alike that a lookup tells

@@ -39,14 +39,19 @@ func (l *lookupStage) take() error {
 
 // lookUp adds the columns of a lookup, or nulls if it finds nothing.
 func (r *selectRow) lookUp(l *lookupStage) bool {
-	var row []byte
-	key, found := l.key(), false
+	key := l.key()
+	row, found := l.rows.findRecent(key)
 	spelt := key.text
-	if isOwnSpelling(key) {
-		row, found = l.rows.find(spelt)
-	} else if key.kind > Null {
-		row, found = r.findRow(l.rows, key)
-		spelt = r.key
+	if !found {
+		if isOwnSpelling(key) {
+			row, found = l.rows.find(spelt)
+		} else if key.kind > Null {
+			row, found = r.findRow(l.rows, key)
+			spelt = r.key
+		}
+		if found {
+			l.rows.noteFound(key, row)
+		}
 	}
 	if found {
 		l.count.matched = true
