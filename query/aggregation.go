@@ -35,10 +35,11 @@ type aggregation struct {
 	arrivals    uint64 // messages that went into shared cells; with SQL, all
 
 	groups  keyTable[group]
-	plain   paged[arenaSpan] // instead, if there is no window (batch_groups.go)
-	index   groupIndex       // of plain
-	pending *pendingRows     // may be nil
-	recent  *recentGroups    // may be nil
+	plain   paged[arenaSpan]  // instead, if there is no window (batch_groups.go)
+	index   groupIndex        // of plain
+	pending *pendingRows      // may be nil
+	recent  *recentGroups     // may be nil
+	onAdd   func(group int32) // is told that of each row, in their order; may be nil
 	keys    arena
 	cells   cellStore
 	closing paged[int32]
@@ -294,6 +295,8 @@ func (a *aggregation) dropCell(g *group, c int32) {
 func (a *aggregation) accumulate(c int32, values []Value) {
 	if a.live != nil {
 		a.live.touch(c)
+	} else if a.onAdd != nil {
+		a.onAdd(c)
 	}
 	s := &a.cells
 	for i := range s.columns {

@@ -196,6 +196,14 @@ func (s *cellStore) remove(root *int32, c int32) {
 		parts[side] = *place
 	}
 	*place = max(parts[before], parts[behind]) // one of them is none
+	s.clear(c)
+	s.savedBytes -= at.savedBytes()
+	at.child[before], s.free = s.free, c
+	s.count--
+}
+
+// clear makes the measures of a cell such that they have seen nothing.
+func (s *cellStore) clear(c int32) {
 	var empty accumulator
 	for i := range s.columns {
 		s.store(c, i, &empty)
@@ -203,9 +211,6 @@ func (s *cellStore) remove(root *int32, c int32) {
 	for _, col := range s.collectors {
 		col.clear(c)
 	}
-	s.savedBytes -= at.savedBytes()
-	at.child[before], s.free = s.free, c
-	s.count--
 }
 
 // seek returns the first cell of a tree that is not before that range, or none.

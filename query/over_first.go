@@ -7,9 +7,9 @@ import (
 	"ayder/internal/codec"
 )
 
-// firstRows runs an Over that is FirstOnly in a query. Sorting would keep every row, so it reads them twice instead: a
-// rehearsal keeps only the number of each partition's first row and what that is ordered by, and the run after it
-// passes on the rows with those numbers.
+// firstRows runs an Over that is FirstOnly in a query. Sorting would keep every row, so it keeps only each partition's
+// first. If those exceed Limits.SpareBytes, it reads the rows twice: a rehearsal keeps only the number of each first
+// row and what that is ordered by, and the run after it passes on the rows with those numbers.
 type firstRows struct {
 	run       *selectRun
 	partition []func() *Value
@@ -21,6 +21,7 @@ type firstRows struct {
 	// Of the rehearsal.
 	partitions keyTable[firstRow]
 	texts      arena
+	kept       *keptFirsts // nil once it has given them up
 
 	winners *winners // nil in the rehearsal
 }
@@ -46,6 +47,8 @@ func newFirstRows(r *selectRun, after *rehearsal) *firstRows {
 	}
 	if after != nil {
 		f.winners = after.winners
+	} else {
+		f.kept = new(keptFirsts)
 	}
 	return f
 }
@@ -67,10 +70,16 @@ func (f *firstRows) take() error {
 		}
 		return limitReached(w.truncatedBy)
 	case w.bits[number/64]>>(number%64)&1 == 1:
-		f.text = appendValue(append(f.text[:0], f.run.message.Value...), IntValue(1))
-		if err := f.run.write(f.text); err != nil || f.run.closed() {
-			return cmp.Or(err, error(errAllRows))
-		}
+		return f.write()
+	}
+	return nil
+}
+
+// write passes on the run's message as a first row.
+func (f *firstRows) write() error {
+	f.text = appendValue(append(f.text[:0], f.run.message.Value...), IntValue(1))
+	if err := f.run.write(f.text); err != nil || f.run.closed() {
+		return cmp.Or(err, error(errAllRows))
 	}
 	return nil
 }
@@ -91,9 +100,10 @@ func (f *firstRows) offer(number int, order []Value) {
 	}
 	row := firstRow{f.texts.keep(f.text), int32(len(key)), number}
 	if id == none {
-		f.partitions.add(hash, row)
+		f.keep(f.partitions.add(hash, row), number)
 		return
 	}
+	f.keep(id, number)
 	f.texts.release(f.partitions.at(id).text)
 	*f.partitions.at(id) = row
 	if f.texts.isFragmented() {
@@ -101,6 +111,25 @@ func (f *firstRows) offer(number int, order []Value) {
 			f.texts.move(&f.partitions.at(id).text)
 		}
 	}
+}
+
+func (f *firstRows) keep(partition int32, number int) {
+	if f.kept == nil {
+		return
+	}
+	f.kept.put(partition, number, f.run.message)
+	if f.kept.memoryBytes() > f.run.limits.SpareBytes {
+		f.kept = nil
+	}
+}
+
+// shed gives up the rows, and reports whether it had any. It may be called on nil.
+func (f *firstRows) shed() bool {
+	if f == nil || f.kept == nil {
+		return false
+	}
+	f.kept = nil
+	return true
 }
 
 func (f *firstRows) precedes(order []Value, first *firstRow) bool {
@@ -123,6 +152,9 @@ func (f *firstRows) finish() error {
 		r.result.TruncatedBy = cmp.Or(r.result.TruncatedBy, w.truncatedBy)
 		return nil
 	}
+	if f.kept != nil {
+		return f.writeKept()
+	}
 	f.winners = &winners{make([]uint64, f.rows/64+1), f.rows, r.result.TruncatedBy}
 	for id := range f.partitions.count {
 		number := f.partitions.at(id).number
@@ -133,12 +165,28 @@ func (f *firstRows) finish() error {
 	return nil
 }
 
+func (f *firstRows) writeKept() error {
+	r := f.run
+	f.partitions, f.texts = keyTable[firstRow]{}, arena{}
+	kept := f.kept
+	r.reserve() // later blocks can have what that has freed
+	f.kept = nil
+	for r.message = range kept.inOrder(r.limits.pause) {
+		if err := f.write(); err == errAllRows {
+			break
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // memoryBytes may be called on nil.
 func (f *firstRows) memoryBytes() int {
 	if f == nil {
 		return 0
 	}
-	n := f.partitions.footprint().plus(f.texts.footprint()).held + cap(f.text)
+	n := f.partitions.footprint().plus(f.texts.footprint()).held + cap(f.text) + f.kept.memoryBytes()
 	if f.winners != nil {
 		return n + 8*len(f.winners.bits)
 	}

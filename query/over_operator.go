@@ -25,7 +25,11 @@ type overOperator struct {
 	hand      *rowAtHand // the tree's
 
 	order   []func() *Value
+	compare func(a, b []Value) int // by that
 	timeUse *use
+
+	rows  []rankedRow // that are next. TimeMs, Key and SinceMs are passed on
+	peers int         // of those, how many are left of the present peers
 
 	waiting      waitingRows
 	waitingBytes int
@@ -66,7 +70,7 @@ func (w *waitingRow) size() int { return waitingRowBytes + len(w.Key) + len(w.JS
 
 func newOverOperator(p *Program, byArrival bool, hand *rowAtHand) *overOperator {
 	o := &overOperator{running: newRunning(p, true), byArrival: byArrival, hand: hand}
-	o.holds = o.Peers || o.before != nil || len(o.OrderBy) > 1
+	o.holds = o.hasPeers() || len(o.OrderBy) > 1
 	o.compare = (&ranking{rankRules: o.sql.rankRules()}).compare
 	o.started, o.newest = true, -timeMsMax // a state with cells must have a time
 	o.queryOperator.Upgrade()
@@ -162,6 +166,33 @@ func (o *overOperator) giveNext(emit func(Row)) {
 		o.out = appendValue(append(o.out[:0], row.JSON...), IntValue(1))
 		row.JSON = o.out
 		emit(row)
+	}
+}
+
+// next takes the first of rows, and returns it with its results. That is valid until the next call.
+func (o *overOperator) next() Row {
+	if o.peers == 0 {
+		o.takePeers()
+	}
+	row := o.rows[0].Row
+	o.rows[0], o.rows = rankedRow{}, o.rows[1:]
+	o.peers--
+	o.out = o.appendResults(append(o.out[:0], row.JSON...), row.JSON)
+	row.JSON, row.TooLarge = o.out, len(o.out) > rowBytesMax
+	return row
+}
+
+func (o *overOperator) takePeers() {
+	o.peers = 1
+	if !o.hasPeers() {
+		return
+	}
+	for o.peers < len(o.rows) && o.compare(o.rows[0].keys, o.rows[o.peers].keys) == 0 {
+		o.peers++
+	}
+	o.beginPeers()
+	for i := 0; o.Peers && i < o.peers; i++ {
+		o.add(o.rows[i].JSON)
 	}
 }
 

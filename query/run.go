@@ -21,6 +21,7 @@ type Limits struct {
 
 	// Of a Program.
 	RowBytes     int               // of one row, and of the texts that are computed for it
+	SpareBytes   int               // that a block may hold only to save time; 0: none
 	Stream       func(*Rows) error // if set, it takes the rows, a part at a time, once they exceed OutputBytes
 	ColumnsFirst bool              // Stream needs all columns with the first part
 

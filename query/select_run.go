@@ -8,19 +8,19 @@ import (
 // selectRun is a Program's run in progress.
 type selectRun struct {
 	execution
-	ranked      ranking
-	out         *rowWriter
-	calcs       []*calculator
-	heldBytes   int // at the last look, without those of the join
-	joinBytes   int
-	sortedBytes int           // of the rows that writeOver has yet to write
-	overCounts  *selectCounts // nil without an Over
-	firsts      *firstRows    // nil unless that is FirstOnly
-	err         error
-	tookOuter   bool  // a row of a join lacks a side
-	lateness    int64 // that the join has needed
-	work        int   // since the last look at the limits
-	overtime    int   // the work that showGroups has done after the time was up
+	ranked     ranking
+	out        *rowWriter
+	calcs      []*calculator
+	heldBytes  int // at the last look, without those of the join
+	joinBytes  int
+	overCounts *selectCounts // nil without an Over
+	firsts     *firstRows    // nil unless that is FirstOnly
+	overRows   *overRows     // nil unless it is not
+	err        error
+	tookOuter  bool  // a row of a join lacks a side
+	lateness   int64 // that the join has needed
+	work       int   // since the last look at the limits
+	overtime   int   // the work that showGroups has done after the time was up
 }
 
 // Work is counted in bytes that could have been read instead, as Decoder.Work is.
@@ -167,8 +167,6 @@ func (p *Program) newRun(l Limits, tables []*LookupTable, after *rehearsal) *sel
 	}
 	if p.lastFirst {
 		r.ranked.ties = func(a, b int32) int { return cmp.Compare(b, a) }
-	} else if p.Over != nil { // so its rows have their numbers, which writeOver needs
-		r.ranked.ties = cmp.Compare[int32]
 	}
 	r.ranked.bytesMax = 0
 	r.ranked.raise, r.ranked.pause = r.raiseRanked, l.pause
@@ -179,12 +177,16 @@ func (p *Program) newRun(l Limits, tables []*LookupTable, after *rehearsal) *sel
 	firstOnly := p.Over != nil && p.Over.FirstOnly
 	if firstOnly {
 		last = func() error { return r.firsts.take() }
+	} else if p.Over != nil {
+		last = func() error { return r.overRows.take() }
 	}
 	r.evaluator = newSelectEvaluator(p, tables, newSelectCounts(p, tables), last)
 	r.limits, r.fits = l, r.reserve
 	r.sql.proceed = r.proceed
 	if firstOnly {
 		r.firsts = newFirstRows(r, after)
+	} else if p.Over != nil {
+		r.overRows = newOverRows(r)
 	}
 	r.limits.Rows, r.limits.OutputBytes = 0, 0 // they apply to the rows that are shown, not to all groups
 	r.limitRows(r.sql.calc, r.sql.output)
@@ -215,13 +217,13 @@ func (r *selectRun) checkTexts() error {
 func (r *selectRun) reserve() bool {
 	// A sort takes half as much again as its rows, whose list is copied when it grows.
 	state := r.groupBytes() + max(r.ranked.bytes, r.ranked.bytesMax)*3/2 + r.ranked.seenBytes
-	state += r.sortedBytes + r.firsts.memoryBytes()
+	state += r.overRows.memoryBytes() + r.firsts.memoryBytes()
 	buffers := r.out.memoryBytes() + cap(r.ranked.text)
 	for _, c := range r.calcs {
 		buffers += 2 * cap(c.texts) // see calculator.grow
 	}
 	r.heldBytes = state + buffers
-	return r.limits.fits(state+r.joinBytes, buffers)
+	return r.limits.fits(state+r.joinBytes, buffers) || (r.firsts.shed() && r.reserve())
 }
 
 // raiseRanked gives the sort more space, if there is any.
@@ -288,11 +290,6 @@ func (r *selectRun) writeRanked() error {
 		return nil
 	}
 	rows, cutBy := r.ranked.finish()
-	if r.sql.Over != nil {
-		err := r.writeOver(rows)
-		r.out.cutBy = cmp.Or(r.out.cutBy, cutBy)
-		return err
-	}
 	for i := range rows {
 		if err := r.write(rows[i].JSON); err != nil {
 			return err
@@ -421,6 +418,9 @@ func (r *selectRun) finish() error {
 	}
 	if r.firsts != nil {
 		return r.firsts.finish()
+	}
+	if r.overRows != nil {
+		return r.overRows.finish()
 	}
 	return r.writeRanked()
 }

@@ -10,29 +10,40 @@ import (
 //
 // All numbers are 0 unless the keys that are not null are of one class.
 func (k *SortKey) sortWords(rows []rankedRow, pause func()) []uint64 {
-	words, common := make([]uint64, len(rows)), noClass
-	for i := range rows {
+	words, maker := make([]uint64, len(rows)), wordMaker{key: k}
+	for i := 0; i < len(rows) && !maker.mixed; i++ {
 		if i%pacedItems == pacedItems-1 {
 			pause()
 		}
-		v := &rows[i].keys[0]
-		if v.kind <= Null {
-			if !k.NullsFirst {
-				words[i] = math.MaxUint64
-			}
-			continue
-		}
-		word, class := k.sortWord(v)
-		if class == noClass || (common != noClass && class != common) {
-			clear(words)
-			break
-		}
-		if k.Descending {
-			word = ^word
-		}
-		words[i], common = word, class
+		words[i] = maker.wordOf(&rows[i].keys[0])
+	}
+	if maker.mixed {
+		clear(words)
 	}
 	return words
+}
+
+// wordMaker makes those numbers one at a time.
+type wordMaker struct {
+	key    *SortKey
+	common rankClass
+	mixed  bool // so all its words are void, also the earlier ones
+}
+
+func (m *wordMaker) wordOf(v *Value) uint64 {
+	switch {
+	case m.mixed, v.kind <= Null && m.key.NullsFirst:
+		return 0
+	case v.kind <= Null:
+		return math.MaxUint64
+	}
+	word, class := m.key.sortWord(v)
+	m.mixed = class == noClass || (m.common != noClass && class != m.common)
+	m.common = class
+	if m.key.Descending {
+		return ^word
+	}
+	return word
 }
 
 // sortWord never orders two values of a class against compare. It gives noClass for one that has no such word.

@@ -104,6 +104,9 @@ func (t *Task) holdMemory(bytes int) bool {
 	return true
 }
 
+// spareBytes is what one part of a query may hold only to save time.
+func (t *Task) spareBytes() int { return t.env.QueryMemory.most() / 8 }
+
 // reserve takes memory that the task keeps until it ends.
 func (t *Task) reserve(bytes int) bool {
 	t.reserved += bytes

@@ -66,6 +66,7 @@ func (q *SQLQuery) streams() bool { return q.Send != nil && q.MaxBytes == 0 }
 
 func (q *SQLQuery) limits(t *Task, stream *rowStream) query.Limits {
 	l := t.limits()
+	l.SpareBytes = t.spareBytes()
 	if q.streams() {
 		l.Stream, l.ColumnsFirst = stream.write, q.Format == RowsAsCSV || q.Format == RowsAsSpreadsheet
 	} else if q.MaxBytes > 0 {
@@ -162,7 +163,7 @@ func (q *SQLQuery) openTables(t *Task, tables []*query.LookupTable) error {
 			return err
 		}
 		t.atEnd, in.extents = append(t.atEnd, open.close), nil
-		table.Open(open, t.env.QueryMemory.most()/8/len(tables))
+		table.Open(open, t.spareBytes()/len(tables))
 		if err := table.Err(); err != nil {
 			return err
 		}

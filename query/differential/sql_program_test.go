@@ -73,7 +73,8 @@ func (d *dataset) query(text string, params []json.RawMessage) (lines []string, 
 	for _, t := range p.streams {
 		sources = append(sources, messages(d.messagesOf(&t.Source)))
 	}
-	if rows, err = p.Run(query.Limits{}, p.tables, sources...); err != nil {
+	limits := query.Limits{SpareBytes: len(text) % 2 << 30} // half of the deduplications read twice
+	if rows, err = p.Run(limits, p.tables, sources...); err != nil {
 		return nil, nil, err
 	}
 	if rows.Truncated {
