@@ -2,7 +2,7 @@ package query
 
 import "unsafe"
 
-// groupIndex finds the groups of a batch run by their hashes. Nothing is ever removed.
+// groupIndex finds the groups of a batch run, or the members of distinctSets, by their hashes. It never shrinks.
 //
 // With many groups a search costs what its cache misses cost, so unlike a keyTable it has no chains: the hash is in the
 // slot, and the next slot is beside it. It grows by splitting one page at a time (Fagin's extendible hashing), so a
@@ -63,6 +63,28 @@ func (x *groupIndex) add(free *indexSlot, hash uint32, id int32) {
 	if p.used > len(p.slots)/4*3 {
 		x.grow(p, hash)
 	}
+}
+
+// remove takes out an id that was added with that hash. Later slots move up, so that no search ends at the gap.
+func (x *groupIndex) remove(hash uint32, id int32) {
+	p := x.page(hash)
+	mask := uint32(len(p.slots) - 1)
+	gap := hash & mask
+	for p.slots[gap].id != id+1 {
+		gap = (gap + 1) & mask
+	}
+	for i := (gap + 1) & mask; p.slots[i].id != 0; i = (i + 1) & mask {
+		if (i-p.slots[i].hash)&mask >= (i-gap)&mask {
+			p.slots[gap], gap = p.slots[i], i
+		}
+	}
+	p.slots[gap] = indexSlot{}
+	p.used--
+}
+
+// footprint takes the number of ids. A page that has just been split has three slots for each.
+func (x *groupIndex) footprint(ids int32) footprint {
+	return footprint{x.bytes, min(x.bytes, 3*int(ids)*int(unsafe.Sizeof(indexSlot{})))}
 }
 
 func (x *groupIndex) newPage(slots int, bits uint8) *indexPage {
