@@ -310,7 +310,7 @@ func (p *scanPage) add(at *extent, sec *record.Section, most, mostBytes int) boo
 		return false
 	}
 	if sec.IsCompressed() {
-		if p.packs {
+		if p.packs && !at.headers {
 			p.packed.add(at, *sec)
 		} else if err := p.addBatch(at, sec); err != nil {
 			p.failed = ReadProblem(err)
@@ -342,26 +342,39 @@ func (p *scanPage) add(at *extent, sec *record.Section, most, mostBytes int) boo
 	return at.next < at.end
 }
 
-// addBatch decompresses a section into the page, and adds all its messages from at.next on, without their headers.
+// addBatch decompresses a section into the page, and adds all its messages from at.next on. They stay where they are,
+// until one has headers that are wanted: a page has those in another encoding, so from there on they are copied.
 func (p *scanPage) addBatch(at *extent, sec *record.Section) (err error) {
 	var batch recordbatch.Stored
 	if p.bytes, err = batch.Open(sec, p.bytes); err != nil {
 		return err
 	}
+	copies := false
 	for offset, r := sec.Base, batch.Next(); r != nil; offset, r = offset+1, batch.Next() {
 		if offset < at.next || offset >= at.end {
 			continue
 		}
-		m := p.newMessage(offset, r)
-		m.frameMs, m.end = sec.FrameMs, len(p.bytes)-batch.AfterValue()
-		m.value, m.headers = m.end-len(r.Value), m.end
-		if m.key = m.value - len(r.Key); m.key < m.value {
-			copy(p.bytes[m.key:], r.Key) // over the value's size, which lay between them
+		if copies = copies || (at.headers && len(r.Headers) > 0); copies {
+			p.append(offset, r)
+		} else {
+			p.addInPlace(offset, r, len(p.bytes)-batch.AfterValue())
 		}
+		m := &p.messages[len(p.messages)-1]
+		m.frameMs, m.stamps = sec.FrameMs, sec.Stamps()
 		at.next++
 		at.skipReplaced()
 	}
 	return batch.Err()
+}
+
+// addInPlace adds a record of a batch that was decompressed into the page, where its value ends at end.
+func (p *scanPage) addInPlace(offset uint64, r *record.Record, end int) {
+	m := p.newMessage(offset, r)
+	m.value, m.headers = end-len(r.Value), end
+	m.key, m.end = m.value-len(r.Key), end
+	if m.key < m.value {
+		copy(p.bytes[m.key:], r.Key) // over the value's size, which lay between them
+	}
 }
 
 // newMessage adds a message that has no bytes yet. It is filled in place, because a copy would take as long.

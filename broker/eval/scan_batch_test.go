@@ -20,6 +20,7 @@ type batchReader struct {
 	sections []record.Section
 	keep     func(record.Section) bool
 	expanded int
+	headers  bool // the scans want them
 }
 
 // newBatchReader has five sections, of which all but the third are compressed.
@@ -74,7 +75,9 @@ func (r *batchReader) Read(
 func (r *batchReader) shown(byPartition bool, next, end uint64) (all []string, _ error) {
 	s := scan{Input: &Input{turn: scanTurnMessages}, reader: r, page: new(scanPage)}
 	for n := range uint32(2) {
-		s.extents = append(s.extents, extent{stream: record.Stream{Partition: n}, first: next, next: next, end: end})
+		s.extents = append(s.extents, extent{
+			stream: record.Stream{Partition: n}, first: next, next: next, end: end, headers: r.headers,
+		})
 	}
 	messages := s.all()
 	r.keep, r.expanded = nil, 0
@@ -85,8 +88,8 @@ func (r *batchReader) shown(byPartition bool, next, end uint64) (all []string, _
 		}})
 	}
 	messages(func(m *query.Message) bool {
-		all = append(all, fmt.Sprintf("%d %05d %d %v %q %q %d",
-			m.Partition, m.Offset, m.TimeMs, m.HasKey, m.Key, m.Value, len(m.Headers)))
+		all = append(all, fmt.Sprintf("%d %05d %d %v %q %q %q",
+			m.Partition, m.Offset, m.TimeMs, m.HasKey, m.Key, m.Value, m.Headers))
 		return true
 	})
 	return all, s.err
@@ -94,7 +97,9 @@ func (r *batchReader) shown(byPartition bool, next, end uint64) (all []string, _
 
 func TestWholeBatchesGiveTheSameMessages(t *testing.T) {
 	r := newBatchReader(t)
-	for _, c := range [][2]uint64{{0, 5 * batchMessages}, {1, 2}, {699, 701}, {350, 3000}, {1500, 1600}} {
+	ranges := [][2]uint64{{0, 5 * batchMessages}, {1, 2}, {699, 701}, {350, 3000}, {1500, 1600}}
+	for i, c := range slices.Concat(ranges, ranges) {
+		r.headers = i >= len(ranges)
 		want, err := r.shown(false, c[0], c[1])
 		testkit.Must(t, err)
 		slices.Sort(want)
@@ -102,6 +107,16 @@ func TestWholeBatchesGiveTheSameMessages(t *testing.T) {
 		if err != nil || len(got) != int(2*(c[1]-c[0])) || !slices.Equal(got, want) || r.expanded > 0 {
 			t.Errorf("offsets %v: %d messages, %d sections through the cache: %v", c, len(got), r.expanded, err)
 		}
+	}
+}
+
+func TestAPageThatIsReadAheadHasItsHeaders(t *testing.T) {
+	p, at := scanPage{packs: true}, extent{end: batchMessages, headers: true}
+	p.add(&at, &newBatchReader(t).sections[0], scanPageMessages, scanPageBytes)
+	testkit.Must(t, p.unpack())
+	var m query.Message
+	if p.get(7, &m); len(m.Headers) != 1 {
+		t.Errorf("headers: %q", m.Headers)
 	}
 }
 
