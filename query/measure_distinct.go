@@ -3,6 +3,7 @@ package query
 import (
 	"bytes"
 	"encoding/binary"
+	"hash/maphash"
 	"iter"
 	"math/bits"
 	"slices"
@@ -13,12 +14,19 @@ import (
 
 // distinctSets is count(DISTINCT …). It is exact, and values are equal if they would be one group.
 //
-// The members of all sets are in one hash table, so a small set costs no allocation and a large one is never rehashed
-// or copied whole.
+// The members of all sets share one index, so a small set costs no allocation and a large one is never rehashed or
+// copied whole. Adding a value costs what its cache misses cost, so a member holds a short key itself.
 type distinctSets struct {
 	sets    paged[distinctSet] // by cell
-	members keyTable[member]
-	keys    arena
+	members paged[member]
+	free    int32 // the first of the members that were removed, or none
+	count   int32 // of the others
+	index   groupIndex
+	seed    maphash.Seed
+
+	keys     arena // those that are not short
+	keyBytes int   // of all
+	shortMax int   // bytes of a short key
 
 	hasNulls bool // null may be a member
 
@@ -36,18 +44,40 @@ type distinctSet struct {
 }
 
 type member struct {
-	key  arenaSpan
+	key  memberKey
 	tag  int32
-	next int32 // in its set, or none
+	next int32 // in its set or among the free ones, or none
+}
+
+// memberKey is a short key after its length, or else an arenaSpan after a 0.
+type memberKey [1 + shortKeyBytesMax]byte
+
+const shortKeyBytesMax = 15
+
+func (k *memberKey) isShort() bool { return k[0] > 0 }
+
+func (k *memberKey) span() arenaSpan {
+	word := binary.LittleEndian.Uint32
+	return arenaSpan{int32(word(k[4:])), word(k[8:]), word(k[12:])}
+}
+
+func (k *memberKey) setSpan(s arenaSpan) {
+	binary.LittleEndian.PutUint32(k[4:], uint32(s.chunk))
+	binary.LittleEndian.PutUint32(k[8:], s.at)
+	binary.LittleEndian.PutUint32(k[12:], s.n)
 }
 
 // memberBytes is what a member counts towards a memory limit besides its key. As groupBytes, it must not change.
 const memberBytes = 40
 
-func newDistinctSets() *distinctSets { return &distinctSets{members: newKeyTable[member]()} }
+func newDistinctSets() *distinctSets {
+	return &distinctSets{free: none, seed: maphash.MakeSeed(), shortMax: shortKeyBytesMax}
+}
 
-// salt is what a set adds to the hashes of its members, so that a value which many sets have fills no single bucket.
-func (s *distinctSet) salt() uint32 { return treapRank(s.tag, 0) }
+// hash depends on the set, so that a value which many sets have fills no single part of the index.
+func (s *distinctSets) hash(tag int32, key []byte) uint32 {
+	return uint32(maphash.Bytes(s.seed, key)) ^ treapRank(tag, 0)
+}
 
 func (s *distinctSets) grow() { s.sets.push(distinctSet{tag: s.sets.len, head: none}) }
 
@@ -62,44 +92,91 @@ func (s *distinctSets) addValue(c int32, v *Value) {
 	s.insert(s.sets.at(c), s.key)
 }
 
-func (s *distinctSets) keyOf(id int32) []byte { return s.keys.get(s.members.at(id).key) }
+// keyOf is valid until the next member is added.
+func (s *distinctSets) keyOf(id int32) []byte {
+	k := &s.members.at(id).key
+	if k.isShort() {
+		return k[1 : 1+k[0]]
+	}
+	return s.keys.get(k.span())
+}
 
-// insert adds a key, which is not in the arena, unless the set has it.
+// insert adds a key, which is not that of a member, unless the set has it.
 func (s *distinctSets) insert(set *distinctSet, key []byte) (isNew bool) {
-	hash := s.members.hash(key)
-	if s.has(set, hash, key) {
+	hash, vacant := s.find(set, key)
+	if vacant == nil {
 		return false
 	}
-	if s.keys.isFragmented() {
-		for c := range s.sets.len {
-			for id := s.sets.at(c).head; id != none; id = s.members.at(id).next {
-				s.keys.move(&s.members.at(id).key)
-			}
-		}
+	var m member
+	if len(key) <= s.shortMax {
+		m.key[0] = byte(copy(m.key[1:], key))
+	} else {
+		s.compactKeys()
+		m.key.setSpan(s.keys.keep(key))
 	}
-	s.link(set, hash, s.keys.keep(key))
+	id := s.free
+	if id == none {
+		id = s.members.push(m)
+	} else {
+		s.free = s.members.at(id).next
+		*s.members.at(id) = m
+	}
+	s.count++
+	s.keyBytes += len(key)
+	s.link(set, id, hash, vacant)
 	return true
 }
 
-func (s *distinctSets) has(set *distinctSet, hash uint32, key []byte) bool {
-	return s.members.find(hash^set.salt(), func(m *member) bool {
-		return m.tag == set.tag && bytes.Equal(s.keys.get(m.key), key)
-	}) != none
+func (s *distinctSets) compactKeys() {
+	if !s.keys.isFragmented() {
+		return
+	}
+	for c := range s.sets.len {
+		for id := s.sets.at(c).head; id != none; id = s.members.at(id).next {
+			if k := &s.members.at(id).key; !k.isShort() {
+				span := k.span()
+				s.keys.move(&span)
+				k.setSpan(span)
+			}
+		}
+	}
 }
 
-func (s *distinctSets) link(set *distinctSet, hash uint32, key arenaSpan) {
-	set.head = s.members.add(hash^set.salt(), member{key, set.tag, set.head})
+// find returns where a key belongs in the index, or no slot if the set has it.
+func (s *distinctSets) find(set *distinctSet, key []byte) (hash uint32, vacant *indexSlot) {
+	hash = s.hash(set.tag, key)
+	_, vacant = s.index.find(hash, func(id int32) bool {
+		return s.members.at(id).tag == set.tag && bytes.Equal(s.keyOf(id), key)
+	})
+	return hash, vacant
+}
+
+// link takes what find has just returned.
+func (s *distinctSets) link(set *distinctSet, id int32, hash uint32, vacant *indexSlot) {
+	m := s.members.at(id)
+	m.tag, m.next = set.tag, set.head
+	set.head = id
 	set.count++
+	s.index.add(vacant, hash, id)
 }
 
-// unlink takes the first member out of a set. Its key stays in the arena.
-func (s *distinctSets) unlink(set *distinctSet) (hash uint32, key arenaSpan) {
-	id := set.head
-	hash, key = s.members.hashOf(id)^set.salt(), s.members.at(id).key
+// unlink takes the first member out of a set. It must be linked again, or released.
+func (s *distinctSets) unlink(set *distinctSet) (id int32) {
+	id = set.head
 	set.head = s.members.at(id).next
 	set.count--
-	s.members.remove(id)
-	return hash, key
+	s.index.remove(s.hash(set.tag, s.keyOf(id)), id)
+	return id
+}
+
+func (s *distinctSets) release(id int32) {
+	s.count--
+	s.keyBytes -= len(s.keyOf(id))
+	m := s.members.at(id)
+	if !m.key.isShort() {
+		s.keys.release(m.key.span())
+	}
+	m.next, s.free = s.free, id
 }
 
 // merge moves the members of the smaller set, so a long session does not pay for each short one that it joins.
@@ -109,18 +186,18 @@ func (s *distinctSets) merge(into, from int32, _ *measure) {
 		*large, *small = *small, *large
 	}
 	for small.head != none {
-		if hash, key := s.unlink(small); s.has(large, hash, s.keys.get(key)) {
-			s.keys.release(key)
+		id := s.unlink(small)
+		if hash, vacant := s.find(large, s.keyOf(id)); vacant == nil {
+			s.release(id)
 		} else {
-			s.link(large, hash, key)
+			s.link(large, id, hash, vacant)
 		}
 	}
 }
 
 func (s *distinctSets) clear(c int32) {
 	for set := s.sets.at(c); set.head != none; {
-		_, key := s.unlink(set)
-		s.keys.release(key)
+		s.release(s.unlink(set))
 	}
 }
 
@@ -147,9 +224,8 @@ func (s *distinctSets) union(cells []int32) iter.Seq[int32] {
 		s.seen = slices.Grow(s.seen[:0], size)[:size]
 		clear(s.seen)
 		for _, c := range cells {
-			set := s.sets.at(c)
-			for id := set.head; id != none; id = s.members.at(id).next {
-				if s.seesFirst(id, s.members.hashOf(id)^set.salt()) && !yield(id) {
+			for id := s.sets.at(c).head; id != none; id = s.members.at(id).next {
+				if s.seesFirst(id) && !yield(id) {
 					return
 				}
 			}
@@ -158,9 +234,9 @@ func (s *distinctSets) union(cells []int32) iter.Seq[int32] {
 }
 
 // seesFirst notes a member in seen, unless one with its key is there.
-func (s *distinctSets) seesFirst(id int32, hash uint32) bool {
+func (s *distinctSets) seesFirst(id int32) bool {
 	key, mask := s.keyOf(id), len(s.seen)-1
-	at := int(hash) & mask
+	at := int(s.hash(0, key)) & mask
 	for ; s.seen[at] != 0; at = (at + 1) & mask {
 		if bytes.Equal(key, s.keyOf(s.seen[at]-1)) {
 			return false
@@ -171,7 +247,7 @@ func (s *distinctSets) seesFirst(id int32, hash uint32) bool {
 }
 
 func (s *distinctSets) work(c int32) int {
-	return int(s.sets.at(c).count) * (memberWork + s.keys.used/max(int(s.members.count), 1))
+	return int(s.sets.at(c).count) * (memberWork + s.keyBytes/max(int(s.count), 1))
 }
 
 func (s *distinctSets) take(c int32, other collector, from int32) {
@@ -215,9 +291,10 @@ func (s *distinctSets) restoreMember(r *codec.Reader, scan *jsonscan.Scanner, c 
 }
 
 func (s *distinctSets) usage(cells int32) usage {
-	f := s.sets.footprint(cells).plus(s.members.footprint()).plus(s.keys.footprint())
+	f := s.sets.footprint(cells).plus(s.members.footprint(s.count)).plus(s.keys.footprint())
+	f = f.plus(s.index.footprint(s.count))
 	buffers := cap(s.key) + cap(s.canonical.out) + cap(s.canonical.spare) + 4*cap(s.seen)
-	members := int(s.members.count)
-	saved := int(cells) + members/128 + s.keys.used // a count takes a second byte only from 128 members on
-	return usage{f.plus(footprint{buffers, buffers}), members*memberBytes + s.keys.used, saved}
+	members := int(s.count)
+	saved := int(cells) + members/128 + s.keyBytes // a count takes a second byte only from 128 members on
+	return usage{f.plus(footprint{buffers, buffers}), members*memberBytes + s.keyBytes, saved}
 }

@@ -151,6 +151,7 @@ type distinctLists struct {
 func newDistinctLists() *distinctLists {
 	s := &distinctLists{distinctSets: newDistinctSets()}
 	s.hasNulls = true
+	s.shortMax = 0 // a listWriter takes its rows from the arena
 	return s
 }
 
@@ -163,7 +164,7 @@ func (s *distinctLists) add(c int32, m *measure, values []Value, _ uint64) {
 func (s *distinctLists) result(cells []int32, m *measure) Value {
 	s.shown.begin()
 	for id := range s.union(cells) {
-		if !s.shown.add(s.members.at(id).key) {
+		if !s.shown.add(s.members.at(id).key.span()) {
 			return unfit
 		}
 	}
