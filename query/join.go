@@ -107,6 +107,7 @@ type joinRun struct {
 	unread         int // bytes of messages since then
 	work           int // besides reading the last message
 	finishing      bool
+	fitted         [2]int // bytes of state and of rows, when it last asked for memory
 
 	disordered bool // a side is out of order by more than the request allows
 	lastDriver int  // highest ordinal of the driver's messages in rows, the row that had no space included
@@ -120,6 +121,28 @@ type joinFeed struct {
 	first   map[PartitionKey]uint64
 	after   map[PartitionKey]uint64
 	resume  map[PartitionKey]uint64
+
+	// Messages mostly come in runs of one partition, so after lacks the last run until flush.
+	partition PartitionKey
+	runEnd    uint64 // the offset after it; 0: there is none
+}
+
+// note takes a message that was looked at.
+func (f *joinFeed) note(m *Message) {
+	if key := m.partitionKey(); key != f.partition || f.runEnd == 0 {
+		f.flush()
+		f.partition = key
+		if _, known := f.first[key]; !known {
+			f.first[key] = m.Offset
+		}
+	}
+	f.runEnd = m.Offset + 1
+}
+
+func (f *joinFeed) flush() {
+	if f.runEnd > 0 {
+		f.after[f.partition] = f.runEnd
+	}
 }
 
 func newJoinRun(j *Join, l Limits) *joinRun {
@@ -161,10 +184,7 @@ func (r *joinRun) step() bool {
 		}
 	case r.full(m):
 	case r.push(side, m):
-		f.after[m.partitionKey()] = m.Offset + 1
-		if len(f.first) < len(f.after) {
-			f.first[m.partitionKey()] = m.Offset
-		}
+		f.note(m)
 		r.counted[side].note(r.readers[side].values, false)
 		r.work = r.readers[side].work()
 	default:
@@ -242,12 +262,22 @@ func (r *joinRun) full(m *Message) bool {
 	r.work = 0
 	r.unasked, r.asked = r.unasked+r.asked, 0
 	switch {
-	case !r.limits.fits(r.buf.occupied(), 2*len(r.found.text)):
+	case !r.fits():
 		r.stoppedBy = "memory"
 	case r.expired():
 		r.stoppedBy = "time"
 	}
 	return r.stoppedBy != ""
+}
+
+// fits asks for memory if the run has another size, and now and then for what its driver holds besides.
+func (r *joinRun) fits() bool {
+	size := [2]int{r.buf.occupied(), 2 * len(r.found.text)}
+	if size == r.fitted && (r.tallies[leftSide].scanned+r.tallies[rightSide].scanned)%expiryMessages > 0 {
+		return true
+	}
+	r.fitted = size
+	return r.limits.fits(size[0], size[1])
 }
 
 // expired asks now and then whether time is up. It is called for every message and every row.
@@ -315,6 +345,7 @@ func (r *joinRun) finish() (*JoinResult, error) {
 
 func (r *joinRun) sideResult(side uint8) JoinSideResult {
 	t, f := &r.tallies[side], &r.feeds[side]
+	f.flush()
 	for partition, after := range f.after {
 		lower(f.resume, partition, after)
 	}

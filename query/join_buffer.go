@@ -28,17 +28,11 @@ type joinGroup struct {
 	root [2]int32
 }
 
-// joinDue is a place in the heap: the message is finalized when the horizon has passed dueMs.
-type joinDue struct {
-	dueMs int64
-	slot  int32
-}
-
 // joinBuffer holds the messages that wait for a partner.
 //
 //	key --hash--> group: left  messages, a tree by time
 //	                     right messages, a tree by time    (join_tree.go)
-//	due: a heap of all of them, the one that is finalized first on top
+//	due: all of them, in the order in which they are finalized (join_due.go)
 //
 // Everything is stored in pages and linked by index ("slot"), with a free list. So the collector has no pointers to
 // follow, and nothing is allocated per message once the pages have grown to the window's size. A group does not store
@@ -52,11 +46,11 @@ type joinBuffer struct {
 	freeEntries int32
 	groups      keyTable[joinGroup]
 	treeSeed    uint32
-	due         paged[joinDue]
+	due         dueQueue
 	waiting     int32    // messages
 	unmatched   [2]int32 // of those, by side
 	savedBytes  int      // of those in a saved state, at most
-	longestMs   int64    // the most that a message has been due after its time, since the heap was empty
+	longestMs   int64    // the most that a message has been due after its time, since the queue was empty
 }
 
 func newJoinBuffer() joinBuffer {
@@ -101,7 +95,7 @@ func (b *joinBuffer) match(e *joinEntry) {
 	}
 }
 
-// leave takes a message out of its tree, and gives up its bytes. It stays in the heap until its turn comes.
+// leave takes a message out of its tree, and gives up its bytes. It stays in the queue until its turn comes.
 func (b *joinBuffer) leave(slot int32) {
 	e := b.entries.at(slot)
 	b.unlink(slot)
@@ -113,15 +107,13 @@ func (b *joinBuffer) leave(slot int32) {
 // compact gives back what messages that have left still hold, where that is more than those that wait take. So it costs
 // no more than they did.
 func (b *joinBuffer) compact() {
-	if n := b.due.len; n-b.waiting > b.waiting+joinDueKept {
-		b.due.len = 0
-		for i := range n { // push writes over what was looked at
-			if d := *b.due.at(i); b.hasLeft(d) {
+	if b.due.len-b.waiting > b.waiting+joinDueKept {
+		b.requeue(func(d joinDue) (joinDue, bool) {
+			if b.hasLeft(d) {
 				b.free(d.slot)
-			} else {
-				b.push(d)
 			}
-		}
+			return d, !b.hasLeft(d)
+		})
 	}
 	if b.arena.isFragmented() {
 		for i := range b.due.len {
@@ -148,7 +140,7 @@ func (b *joinBuffer) shrink() {
 	*b = dense
 }
 
-// free gives up a message that has left, and is in the heap no more.
+// free gives up a message that has left, and is in the queue no more.
 func (b *joinBuffer) free(slot int32) {
 	b.entries.at(slot).parent, b.freeEntries = b.freeEntries, slot
 }
@@ -206,65 +198,3 @@ func (b *joinBuffer) groupOf(key []byte) int32 {
 	return b.groups.add(hash, joinGroup{root: [2]int32{none, none}})
 }
 
-// earlier reports whether x is finalized before y. It is a total order that does not know slots: what is saved and
-// restored is finalized in the same order.
-func (b *joinBuffer) earlier(x, y joinDue) bool {
-	if x.dueMs != y.dueMs {
-		return x.dueMs < y.dueMs
-	}
-	return b.winsTie(x.slot, y.slot)
-}
-
-// winsTie is apart from earlier so that the compiler inlines that.
-func (b *joinBuffer) winsTie(x, y int32) bool {
-	e, f := b.entries.at(x), b.entries.at(y)
-	if e.timeMs != f.timeMs {
-		return e.timeMs < f.timeMs
-	}
-	if e.side != f.side {
-		return e.side < f.side
-	}
-	return e.orderOffset(f) < 0
-}
-
-// push puts a message into the heap.
-func (b *joinBuffer) push(d joinDue) {
-	if b.due.len == 0 {
-		b.longestMs = 0
-	}
-	b.longestMs = max(b.longestMs, d.dueMs-b.entries.at(d.slot).timeMs)
-	b.raise(d, b.due.push(d))
-}
-
-// raise puts d into the vacant place i of the heap, or above it.
-func (b *joinBuffer) raise(d joinDue, i int32) {
-	for i > 0 {
-		parent := (i - 1) / 2
-		if !b.earlier(d, *b.due.at(parent)) {
-			break
-		}
-		*b.due.at(i) = *b.due.at(parent)
-		i = parent
-	}
-	*b.due.at(i) = d
-}
-
-// pop takes the first out of the heap, which is not empty.
-//
-// The vacancy sinks to the bottom, and the last message rises from there. It mostly belongs near the bottom, so that
-// halves the comparisons.
-func (b *joinBuffer) pop() {
-	h := &b.due
-	last, i := h.pop(), int32(0)
-	for vacant := h.at(0); i < h.len/2; {
-		i = 2*i + 1
-		child := h.at(i)
-		if i+1 < h.len {
-			if other := h.at(i + 1); b.earlier(*other, *child) {
-				i, child = i+1, other
-			}
-		}
-		*vacant, vacant = *child, child
-	}
-	b.raise(last, i)
-}

@@ -4,7 +4,7 @@ package query
 // that, a message without a partner gets its row. It stays in the buffer as long as any other, so that a message which
 // comes out of order is late only if it would have been its partner.
 //
-// The buffer's heap has such a message twice in a row, first for its deadline.
+// The buffer's queue has such a message twice in a row, first for its deadline.
 
 // hasDeadlines reports whether some rows come with the watermark.
 func (j *Join) hasDeadlines() bool {
@@ -31,7 +31,7 @@ func (j *joiner) dueMs(e *joinEntry) int64 {
 	return e.timeMs + j.sizeMs
 }
 
-// settle deals with the first of the heap, whose deadline has passed. False: emit had no space.
+// settle deals with the first of the queue, whose deadline has passed. False: emit had no space.
 func (j *joiner) settle(slot int32) bool {
 	e := j.buf.entries.at(slot)
 	if !e.matched && (!j.once || j.nearest(slot) == none) {
@@ -72,17 +72,14 @@ func (j *joiner) missesDeadline(e *joinEntry, r *sideReader) (missed, ok bool) {
 	return false, true
 }
 
-// reschedule orders the heap by the deadlines of the present definition. Messages that were put off keep their place.
+// reschedule orders the queue by the deadlines of the present definition. Messages that were put off keep their place.
 func (j *joiner) reschedule() {
-	n := j.buf.due.len
-	j.buf.due.len = 0
-	for i := range n { // push writes over what was looked at
-		d := *j.buf.due.at(i)
+	j.buf.requeue(func(d joinDue) (joinDue, bool) {
 		if e := j.buf.entries.at(d.slot); !j.buf.hasLeft(d) && d.dueMs <= e.timeMs+j.sizeMs {
 			d.dueMs = j.dueMs(e)
 		}
-		j.buf.push(d)
-	}
+		return d, true
+	})
 }
 
 // Upgrade implements Windowed.

@@ -253,8 +253,8 @@ func (j *joiner) hasCandidate(e *joinEntry, key []byte) bool {
 
 // finalizeDue deals with the messages that the horizon has left behind. False: emit had no space.
 func (j *joiner) finalizeDue() bool {
-	for j.buf.due.len > 0 && j.buf.due.at(0).dueMs < j.horizon && (j.enough == nil || !j.enough()) {
-		slot := j.buf.due.at(0).slot
+	for j.buf.due.len > 0 && j.buf.due.first.dueMs < j.horizon && (j.enough == nil || !j.enough()) {
+		slot := j.buf.due.first.slot
 		e := j.buf.entries.at(slot)
 		dueMs := int64(math.MinInt64)
 		switch {

@@ -123,7 +123,7 @@ func (o *joinOperator) NextDue(source int) (int64, bool) {
 		return 0, false
 	}
 	ms, _ := o.NextExpiry()
-	if o.buf.due.at(0).dueMs < o.horizon {
+	if o.buf.due.first.dueMs < o.horizon {
 		ms = min(ms, o.tallies[source].latestMs)
 	}
 	return ms, ms <= timeMsMax
@@ -134,7 +134,7 @@ func (o *joinOperator) NextExpiry() (int64, bool) {
 	if o.buf.due.len == 0 {
 		return 0, false
 	}
-	ms := o.buf.due.at(0).dueMs + o.sizeMs + o.latenessMs + 1
+	ms := o.buf.due.first.dueMs + o.sizeMs + o.latenessMs + 1
 	return ms, ms <= timeMsMax
 }
 

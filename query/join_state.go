@@ -172,18 +172,18 @@ func (o *joinOperator) isKey(side uint8, key []byte) bool {
 
 // Save implements Operator. docs/FORMAT.md has the format.
 //
-// Messages are in the order of the heap, so that nothing is sorted, and loading them moves few.
+// Messages are in the order of a dueCursor, so that nothing is sorted, and loading them moves few.
 func (o *joinOperator) Save() func([]byte, int) ([]byte, bool) {
 	begun := false
 	unsaved := o.buf.waiting
-	place := int32(0)
+	var place dueCursor
 	return func(b []byte, bytes int) ([]byte, bool) {
 		from := len(b)
 		if !begun {
 			b, begun = o.appendHead(appendSavedStart(b, o.meaning(), o.deadlines)), true
 		}
-		for ; unsaved > 0 && len(b)-from < max(bytes, 1); place++ {
-			if d := *o.buf.due.at(place); !o.buf.hasLeft(d) {
+		for unsaved > 0 && len(b)-from < max(bytes, 1) {
+			if d := place.next(&o.buf); !o.buf.hasLeft(d) {
 				b = o.appendWaiting(b, d)
 				unsaved--
 			}

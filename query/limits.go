@@ -53,7 +53,7 @@ const (
 	joinRowsDefault   = 200    // emit.max_rows
 
 	joinProgressMessages = 16   // messages whose times say how far a side is
-	joinDueKept          = 1024 // messages that have left but are still in the heap
+	joinDueKept          = 1024 // messages that have left but are still in the queue
 
 	pushedBytesMax       = 8 << 20 // bytes of rows that one message may give to a continuous join
 	finalizedBytesEnough = 1 << 20 // bytes of rows after which that join leaves messages to be finalized later
