@@ -27,6 +27,7 @@ type Message struct {
 	EventMs int64
 
 	decoded *decodedMessage // see DecodedPage.Attach
+	peeked  *peekedMessage  // see Peeked.Attach
 }
 
 // PartitionKey tells the partitions of a source apart. In a single topic it is the partition's number.

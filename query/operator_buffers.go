@@ -3,7 +3,7 @@ package query
 import "unsafe"
 
 // What operators hold besides their state. A clock is counted like the reader of its source, because it decodes the
-// same messages and computes a part of the same expressions.
+// same messages and computes a part of the same expressions. Outside a join, a statement's clock has a second decoder.
 
 // BufferBytes implements Operator.
 func (o *queryOperator) BufferBytes() int {
@@ -13,7 +13,9 @@ func (o *queryOperator) BufferBytes() int {
 	} else {
 		n += o.decoder.MemoryBytes()
 	}
-	if o.clock != nil {
+	if o.clock != nil && o.sql != nil {
+		n *= 3
+	} else if o.clock != nil {
 		n *= 2
 	}
 	if c := o.closed; c != nil {

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -24,6 +25,7 @@ type Program struct {
 	lastFirst bool // of the rows that Order cannot tell apart
 
 	timeLayout *tableLayout // for WindowTime alone, if that reads only the first table
+	clockFor   *tableLayout // if the program is only a clock: that of the block which reads its messages
 
 	// Its place among the blocks of the statement.
 	isSubquery bool
@@ -282,8 +284,10 @@ func (p *Program) clock(source int) Clock {
 	r := newTableReader(layout, make([]Value, layout.size()), nil)
 	calc := p.newCalculator(r.values, layout.slot, nil)
 	value := calc.value(time)
+	d := newPeekingDecoder(r, cmp.Or(p.clockFor, p.layouts[source]))
 	return func(m *Message) (int64, bool) {
-		if r.read(r.decoder, m) != nil {
+		d.message = m
+		if r.read(d, m) != nil {
 			return 0, false
 		}
 		calc.reset()

@@ -194,10 +194,13 @@ func (c *columnCounts) note(values []Value, d Decoder) {
 		}
 	}
 	c.shape = shape
-	if c.messages&(c.messages-1) == 0 { // a few messages, each twice as far on
+	if isSampled(c.messages) {
 		c.suggest(d)
 	}
 }
+
+// isSampled reports whether the nth message is one of a few, each twice as far on.
+func isSampled(n int) bool { return n&(n-1) == 0 }
 
 // suggest looks in the message at hand for what the columns may mean that no message has had.
 func (c *columnCounts) suggest(d Decoder) {

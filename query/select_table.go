@@ -161,7 +161,7 @@ func newTableReader(l *tableLayout, values []Value, counts *columnCounts) *table
 func (r *tableReader) read(d Decoder, m *Message) error {
 	found := r.values[:len(r.fields.paths)]
 	r.whole = r.whole[:0]
-	if err := d.Decode(m.Value, found); err != nil {
+	if err := r.decode(d, m, found); err != nil {
 		clear(r.values)
 		return err
 	}

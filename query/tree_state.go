@@ -159,7 +159,7 @@ func (o *treeOperator) BufferBytes() int {
 	n := sumOver(o.blocks, Operator.BufferBytes) + cap(o.readyText) + cap(o.ready)*readyRowBytes
 	for _, s := range o.streams {
 		if s.clock != nil {
-			n += s.block.op.BufferBytes()
+			n += 2 * s.block.op.BufferBytes() // see peekingDecoder
 		}
 	}
 	return n

@@ -265,7 +265,7 @@ func (t *timing) newClock(p *Program, table int, time *Expr) *Program {
 		}
 		return &own
 	}
-	c.WindowTime = raise(time)
+	c.WindowTime, c.clockFor = raise(time), p.layouts[table]
 	if err := c.compile([]Format{p.layouts[table].format}); err != nil {
 		panic(fmt.Sprint("bug: the time of a statement does not compile: ", err))
 	}

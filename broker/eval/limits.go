@@ -44,6 +44,9 @@ const (
 	mergePagesBytes    = 4 << 20   // bytes of messages after which a merge copies no more, over all partitions
 )
 
+// mergeDecodedBytesMin is the smallest page whose partition may take as much again for the values of its next messages.
+const mergeDecodedBytesMin = pipePageBytes
+
 // Limits of reading ahead, on idle cores.
 const (
 	aheadAfterBytes = 4 << 20                // that a scan reads first, so that a short one pays nothing

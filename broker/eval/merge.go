@@ -19,6 +19,8 @@ type mergeCursor struct {
 	times   []int64 // event times of the page's first messages
 	i       int     // in page: the message at hand
 	placeMs int64   // where that belongs among those of other partitions
+
+	decoded *query.Peeked // what the clock has found besides the times; may be nil
 }
 
 func (c *mergeCursor) head() *pageMessage { return &c.page.messages[c.i] }
@@ -69,6 +71,9 @@ func (g *pager) timeOf(c *mergeCursor, i int) (int64, error) {
 	if g.clock == nil {
 		return int64(c.page.messages[i].timeMs), nil
 	}
+	if c.decoded == nil && g.bytes >= mergeDecodedBytesMin {
+		c.decoded = query.NewPeeked(g.bytes)
+	}
 	there, err := g.get(c, i, &g.peeked)
 	if there {
 		if ms, ok := g.clock(&g.peeked); ok {
@@ -85,6 +90,7 @@ func (g *pager) get(c *mergeCursor, i int, m *query.Message) (there bool, err er
 	e := &c.page.messages[i]
 	if !e.absent {
 		c.page.get(i, m)
+		c.decoded.Attach(m)
 		return true, nil
 	}
 	g.oversized.reset()
@@ -93,6 +99,7 @@ func (g *pager) get(c *mergeCursor, i int, m *query.Message) (there bool, err er
 		return false, err
 	}
 	g.oversized.get(0, m)
+	c.decoded.Attach(m)
 	return true, nil
 }
 

@@ -54,7 +54,7 @@ func (r *Executor) pagesBytes() (n int) {
 	for i := range r.sources {
 		n += r.sources[i].oversized.memoryBytes()
 		for _, c := range r.sources[i].cursors {
-			n += c.page.memoryBytes()
+			n += c.page.memoryBytes() + c.decoded.MemoryBytes()
 		}
 	}
 	return n
