@@ -197,4 +197,3 @@ func (b *joinBuffer) groupOf(key []byte) int32 {
 	}
 	return b.groups.add(hash, joinGroup{root: [2]int32{none, none}})
 }
-

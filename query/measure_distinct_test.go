@@ -21,7 +21,8 @@ func TestLargeDistinctSetsSurviveMergesAndRemovals(t *testing.T) {
 		v := StringValue(strconv.AppendInt(bytes.Repeat([]byte("x"), n%20), int64(n), 10))
 		s.addValue(c, &v)
 		want[c][string(v.text)] = true
-		if from := (c + 1) % int32(len(want)); i%2000 == 0 {
+		if i%2000 == 0 {
+			from := (c + 1) % int32(len(want))
 			s.merge(c, from, nil)
 			maps.Copy(want[c], want[from])
 			s.clear(from)

@@ -37,7 +37,7 @@ func (q joinEvaluation) answer(t *Task, w *Worker) ([]byte, error) {
 		return nil, err
 	}
 	scans := []*scan{t.scan(0, w), t.scan(1, w)}
-	if err := cmp.Or(t.reserveMerge(scans[0]), t.reserveMerge(scans[1])); err != nil {
+	if err := cmp.Or(t.prepareMerge(scans[0]), t.prepareMerge(scans[1])); err != nil {
 		return nil, err
 	}
 	found, err := compiled.Run(t.limits(), scans[0].byTime(compiled.Clock(0)), scans[1].byTime(compiled.Clock(1)))
@@ -61,8 +61,11 @@ func (q joinEvaluation) answer(t *Task, w *Worker) ([]byte, error) {
 	return b, nil
 }
 
-// reserveMerge reserves the memory to merge the partitions of a scan.
-func (t *Task) reserveMerge(s *scan) error {
+// prepareMerge readies a scan for byTime, and reserves its memory.
+func (t *Task) prepareMerge(s *scan) error {
+	if s.pattern == nil { // the pages of a pattern must not grow
+		s.reader = withBatches(t.env, s.reader, mergePagesBytes/max(1, len(s.extents)))
+	}
 	n := max(1, s.unread())
 	s.pageBytes = min(max(patternPageBytesMin, t.env.patternBytesMax()/4/n), patternPageBytesMax)
 	return t.reservePattern(s.Input, n*(patternMergeBytes+s.pageBytes))

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"ayder/internal/record"
 	"ayder/query"
 )
 
@@ -44,6 +45,15 @@ type pager struct {
 	refillBelow int      // messages left in a page; 0: mergeAheadMessages
 	oversized   scanPage // a message that was left out of its page
 	peeked      query.Message
+}
+
+// withBatches returns a Reader for pages of so many bytes. They take the batches that fit whole, and decompress them in
+// place. Through the log's cache, each message would be encoded again and then copied.
+func withBatches(env *Env, r Reader, pageBytes int) Reader {
+	return env.KeepCompressed(r, func(sec record.Section) bool {
+		return sec.Count >= mergeAheadMessages &&
+			sec.PlainBytes()+int(sec.Count)*pageMessageBytes <= min(pageBytes, scanBatchBytes)
+	})
 }
 
 // nextTimes returns the event times of the message at hand and of a few after it; none at the end of the extent.

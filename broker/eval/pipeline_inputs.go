@@ -138,7 +138,7 @@ func (r *Executor) followTopics() error {
 	r.topicChanges = e.TopicChanges()
 	for i := range spec.Inputs {
 		s, in := &r.sources[i], &spec.Inputs[i]
-		s.index, s.fill = i, r.fill
+		s.index, s.fill = i, r.fillAhead
 		if in.Pattern != nil {
 			r.followPattern(s)
 			continue
@@ -327,6 +327,17 @@ func (r *Executor) fill(p *scanPage, at *extent, most, bytes int) error {
 	err := p.fill(r.reader, at, most, bytes, func() error { return r.skipDeleted(at) })
 	r.usedBytes += p.size() - before
 	return err
+}
+
+// fillAhead is fill for a cursor, which can take more messages than it has asked for. Near the end of the partition
+// it goes through the log's cache, where other readers have the same batches.
+func (r *Executor) fillAhead(p *scanPage, at *extent, most, bytes int) error {
+	if at.end > at.next+pipeStepMessages {
+		cached := r.reader.Reader
+		r.reader.Reader = withBatches(r.env, cached, bytes)
+		defer func() { r.reader.Reader = cached }()
+	}
+	return r.fill(p, at, most, bytes)
 }
 
 // skipDeleted skips ahead to the first retained message if the next ones have been deleted.

@@ -40,7 +40,6 @@ func newTableStore(t *testing.T) *tableStore {
 	f := &tableStore{store: newStore(t, 1, "l", "dead"), written: map[record.Stream][]tableWrite{}}
 	f.env.Produced = func() uint64 { return 0 }
 	f.env.Patiently = func(r Reader, _ func() bool) Reader { return r }
-	f.env.KeepCompressed = func(r Reader, _ func(record.Section) bool) Reader { return r }
 	f.createTable()
 	return f
 }

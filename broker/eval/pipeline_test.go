@@ -37,6 +37,8 @@ func newStore(t *testing.T, partitions uint32, topics ...string) *store {
 		Stamp: clock, VisibleBeforeMs: func() uint64 { return clock() + 1 },
 		StateMemory: NewStateMemory(0), BufferMemory: NewStateMemory(0),
 		QueryMemory: NewQueryMemory(nil), Cached: func(r Reader) Reader { return r },
+		KeepCompressed: func(r Reader, _ func(record.Section) bool) Reader { return r },
+
 		Chains: &Chains{Wake: func(uint32) {}}, Upgraded: func() bool { return true },
 		MayReadSchema: func(engine.PipelineCreator, uint32) bool { return true },
 	}}

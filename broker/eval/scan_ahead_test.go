@@ -97,7 +97,6 @@ func newAheadRun(t *testing.T) *aheadRun {
 	}
 	f.env.Produced, f.env.QueryMemory = f.produced.Load, NewQueryMemory(func() int64 { return f.budget })
 	f.env.Patiently = func(r Reader, _ func() bool) Reader { return r }
-	f.env.KeepCompressed = func(r Reader, _ func(record.Section) bool) Reader { return r }
 	f.pool = NewPool(PoolOptions{
 		Parallel: 1, Started: 4, Queued: 1, NewReader: func() Reader { return f },
 		Cores: func() int { return int(f.cores.Load()) },

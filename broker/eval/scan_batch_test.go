@@ -110,12 +110,43 @@ func TestWholeBatchesGiveTheSameMessages(t *testing.T) {
 	}
 }
 
+func TestAMergeTakesTheBatchesThatFitItsPages(t *testing.T) {
+	r := newBatchReader(t)
+	env := &Env{KeepCompressed: func(_ Reader, keep func(record.Section) bool) Reader {
+		r.keep = keep
+		return r
+	}}
+	merged := func(pageBytes int) (all []string) {
+		r.expanded = 0
+		s := scan{Input: &Input{turn: scanTurnMessages}, reader: withBatches(env, r, pageBytes)}
+		for n := range uint32(3) {
+			s.extents = append(s.extents, extent{
+				stream: record.Stream{Partition: n}, first: 333 * uint64(n), end: 3000, headers: n == 1,
+			})
+		}
+		for m := range s.byTime(nil) {
+			all = append(all, fmt.Sprintf("%d %d %d %q %q %q",
+				m.Partition, m.Offset, m.TimeMs, m.Key, m.Value, m.Headers))
+		}
+		testkit.Must(t, s.err)
+		return all
+	}
+	want := merged(r.sections[0].PlainBytes() / 2)
+	if r.expanded == 0 || len(want) != 3*3000-3*333 {
+		t.Errorf("small pages: %d messages, %d sections through the cache", len(want), r.expanded)
+	}
+	if got := merged(scanPageBytes); r.expanded > 0 || !slices.Equal(got, want) {
+		t.Errorf("large pages: %d messages, %d sections through the cache", len(got), r.expanded)
+	}
+}
+
 func TestAPageThatIsReadAheadHasItsHeaders(t *testing.T) {
 	p, at := scanPage{packs: true}, extent{end: batchMessages, headers: true}
 	p.add(&at, &newBatchReader(t).sections[0], scanPageMessages, scanPageBytes)
 	testkit.Must(t, p.unpack())
 	var m query.Message
-	if p.get(7, &m); len(m.Headers) != 1 {
+	p.get(7, &m)
+	if len(m.Headers) != 1 {
 		t.Errorf("headers: %q", m.Headers)
 	}
 }

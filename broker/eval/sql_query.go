@@ -124,7 +124,7 @@ func (q *SQLQuery) run(t *Task, w *Worker, limits query.Limits) (*query.Rows, er
 		if clock, joined := clocks[i]; !joined {
 			s.ahead = q.newReadAhead(t, i)
 			sources = append(sources, s.byPartition(t.env))
-		} else if err := t.reserveMerge(s); err != nil {
+		} else if err := t.prepareMerge(s); err != nil {
 			return nil, err
 		} else {
 			sources = append(sources, s.byTime(clock))
