@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"ayder/internal/record"
 	"ayder/query"
 )
 
@@ -19,6 +20,8 @@ type mergeCursor struct {
 	times   []int64 // event times of the page's first messages
 	i       int     // in page: the message at hand
 	placeMs int64   // where that belongs among those of other partitions
+
+	decoded *query.Peeked // what the clock has found besides the times; may be nil
 }
 
 func (c *mergeCursor) head() *pageMessage { return &c.page.messages[c.i] }
@@ -42,6 +45,15 @@ type pager struct {
 	refillBelow int      // messages left in a page; 0: mergeAheadMessages
 	oversized   scanPage // a message that was left out of its page
 	peeked      query.Message
+}
+
+// withBatches returns a Reader for pages of so many bytes. They take the batches that fit whole, and decompress them in
+// place. Through the log's cache, each message would be encoded again and then copied.
+func withBatches(env *Env, r Reader, pageBytes int) Reader {
+	return env.KeepCompressed(r, func(sec record.Section) bool {
+		return sec.Count >= mergeAheadMessages &&
+			sec.PlainBytes()+int(sec.Count)*pageMessageBytes <= min(pageBytes, scanBatchBytes)
+	})
 }
 
 // nextTimes returns the event times of the message at hand and of a few after it; none at the end of the extent.
@@ -69,6 +81,9 @@ func (g *pager) timeOf(c *mergeCursor, i int) (int64, error) {
 	if g.clock == nil {
 		return int64(c.page.messages[i].timeMs), nil
 	}
+	if c.decoded == nil && g.bytes >= mergeDecodedBytesMin {
+		c.decoded = query.NewPeeked(g.bytes)
+	}
 	there, err := g.get(c, i, &g.peeked)
 	if there {
 		if ms, ok := g.clock(&g.peeked); ok {
@@ -85,6 +100,7 @@ func (g *pager) get(c *mergeCursor, i int, m *query.Message) (there bool, err er
 	e := &c.page.messages[i]
 	if !e.absent {
 		c.page.get(i, m)
+		c.decoded.Attach(m)
 		return true, nil
 	}
 	g.oversized.reset()
@@ -93,6 +109,7 @@ func (g *pager) get(c *mergeCursor, i int, m *query.Message) (there bool, err er
 		return false, err
 	}
 	g.oversized.get(0, m)
+	c.decoded.Attach(m)
 	return true, nil
 }
 
