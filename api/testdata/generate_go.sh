@@ -1,7 +1,7 @@
 #!/bin/sh
 # Usage, in an empty directory: generate_go.sh DOCUMENT URL TOKEN
 set -eu
-mvn -q -B dependency:copy -Dartifact=org.openapitools:openapi-generator-cli:7.29.0 -DoutputDirectory=.
+mvn -q -B dependency:copy -Dartifact=org.openapitools:openapi-generator-cli:7.27.0 -DoutputDirectory=.
 java -XX:TieredStopAtLevel=1 -Dlog.level=error -jar openapi-generator-cli-*.jar generate -g go -i "$1" \
 	--global-property apiTests=false,apiDocs=false,modelDocs=false
 printf '\377\000' >value

@@ -2,7 +2,7 @@
 # Usage, in an empty directory: generate_java.sh DOCUMENT URL TOKEN
 set -eu
 document=$1
-mvn -q -B dependency:copy -Dartifact=org.openapitools:openapi-generator-cli:7.29.0 -DoutputDirectory=.
+mvn -q -B dependency:copy -Dartifact=org.openapitools:openapi-generator-cli:7.27.0 -DoutputDirectory=.
 
 # build DIRECTORY OPTION... generates a client and compiles it.
 build() {
