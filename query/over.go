@@ -104,6 +104,7 @@ func (r *running) beginPeers() {
 // appendResults appends those of the next row.
 func (r *running) appendResults(b, row []byte) []byte {
 	if r.Peers {
+		r.sql.counts.row++ // or all peers whose results do not fit would count as one
 		r.load(row)
 		r.cell[0] = r.findCell()
 	} else {

@@ -125,3 +125,13 @@ func TestDeduplicationReadsOnceIfItCanSpareTheMemory(t *testing.T) {
 		}
 	}
 }
+
+func TestOverCountsEachRowWhoseResultDoesNotFit(t *testing.T) {
+	all := topics{"t": {`{"k":1,"n":1e400}`, `{"k":2,"n":1e400}`, `{"k":1,"n":1}`, `{"k":2,"n":1}`, `{"k":3,"n":1}`}}
+	for _, over := range []string{"PARTITION BY k", "PARTITION BY k ORDER BY k", "PARTITION BY k ORDER BY n DESC"} {
+		_, warnings, err := all.queried("SELECT sum(n) OVER ("+over+") FROM t", query.Limits{})
+		if err != nil || len(warnings) != 1 || !strings.Contains(warnings[0], "unusable value in 4 rows") {
+			t.Errorf("%s: %v, %q", over, err, warnings)
+		}
+	}
+}
