@@ -5331,6 +5331,8 @@ components:
     QueueLimit:
       type: string
       enum: [paused, max_in_flight, max_delayed, memory_full, job_memory]
+      # Generated Go clients put all constants into one package, and SlowCause has `paused` too.
+      x-enum-varnames: [QueuePaused, QueueMaxInFlight, QueueMaxDelayed, QueueMemoryFull, QueueJobMemory]
       description: |
         The limit that the group has reached, if any. It then hands out no new messages. At `paused` and `max_in_flight` it holds back
         retries that are due too. `max_in_flight` counts the jobs that are leased or in `dead_pending`. `max_delayed` means that the group keeps

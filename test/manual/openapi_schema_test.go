@@ -101,7 +101,7 @@ func (d *apiDocument) check(schema map[string]any, value any, where string) (fau
 			}
 		case "oneOf":
 			faults = append(faults, d.checkOneOf(arg.([]any), value, where)...)
-		case "properties", "additionalProperties", "description", "default", "format",
+		case "properties", "additionalProperties", "description", "x-enum-varnames", "default", "format",
 			"minLength", "maxLength", "contentEncoding":
 		default:
 			fault("the test does not know %q", word)
