@@ -79,6 +79,10 @@ func (d *documentTest) eviction() {
 		return r.JSON(&status) == nil && status.Partitions[0].Local == 2
 	})
 	files, _ := filepath.Glob(status.Location + "/*/*.parquet")
+	store := filepath.Join(status.Location, "..", "..")
+	testkit.Must(d, os.Rename(store, store+".unmounted"))
+	d.call(documentCall{200, "POST", "/broker/search?partial=true", `{"topic":"evicted"}`, ""})
+	testkit.Must(d, os.Rename(store+".unmounted", store))
 	body := fmt.Sprintf(`{"file":%q}`, files[1])
 	d.call(documentCall{409, "POST", path + "/tier/give-up", body, ""})
 	testkit.Must(d, os.Rename(files[1], filepath.Join(filepath.Dir(files[1]), "0000000007-undone.parquet")))
