@@ -60,13 +60,14 @@ readonly slow_files=(
 )
 
 # Nor can the step race have all tests of these packages. It has those whose subject is what goroutines and loops share.
-readonly costly_to_race=(aof api backup/archive query engine kafka test/integration)
+readonly costly_to_race=(aof api backup/archive broker/eval query engine kafka test/integration)
 readonly raced_files=(
 	aof/{background,group_write,loops_linux,lowmemory,prefault,prepared_append,reader,thread}_test.go
 	aof/{thread_ring_linux,throttled,truncate,zeros}_test.go
 	api/{affinity,atomic_round,barrier,call,eventstream,forward_{cluster,loop},longpoll,loops,members,merge}_test.go
 	api/{order,ownwrites,produce,queues_waits,relay,term,uploads}_test.go
 	backup/archive/{archive,upload}_test.go
+	broker/eval/{pipeline,pool,pool_aside,query_memory,scan_ahead,sql_stream,table_rows}_test.go
 	engine/{checkpoint,kv,retention,rocket,topic_change}_test.go
 	kafka/{consumers,deposed,failover,fetch_{prefetch,session},groups,produce,stop}_test.go
 	test/integration/{atomic,cluster_failover,compress,connections,erase,feed,group_members,push,shards,stop}_test.go
