@@ -49,6 +49,31 @@ func TestFiguresOfFeaturesSayWhereTheyAreFrom(t *testing.T) {
 	}
 }
 
+// The pages of SQL are generated on their own, so their summary is copied by hand.
+func TestTheSummaryOfSQLIsCurrent(t *testing.T) {
+	var means []string
+	for _, page := range []string{"bench/queries/README.md", "bench/nexmark/README.md"} {
+		for line := range strings.Lines(textOf(t, page)) {
+			if strings.HasPrefix(line, "| **Geometric mean**") {
+				means = append(means, strings.TrimSpace(strings.Split(line, "|")[5]))
+			}
+		}
+	}
+	if len(means) != 3 {
+		t.Fatalf("the means are %q, want those of tuned and untuned statements, and NEXMark's", means)
+	}
+	for _, mean := range means {
+		if !strings.Contains(textOf(t, "BENCHMARKS.md"), ") | "+mean+" |") {
+			t.Errorf("BENCHMARKS.md lacks the mean %s", mean)
+		}
+	}
+	for _, want := range []string{means[1] + " of DuckDB's", means[2] + " times Flink's"} {
+		if !strings.Contains(textOf(t, "README.md"), want) {
+			t.Errorf("README.md lacks %q", want)
+		}
+	}
+}
+
 // bareNumber matches a cell with a number, and perhaps its spread.
 var bareNumber = regexp.MustCompile(`^ ([\d,.]+) (\(.+\) )?$`)
 
