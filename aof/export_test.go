@@ -218,7 +218,9 @@ func (l *Log) UnderMaintenance(f func()) {
 }
 
 // Prepared reports whether all spares are there, with their zeros.
-func (l *Log) Prepared() bool { return !l.allocator.spareWanted() && !l.zeroer.due() }
+func (l *Log) Prepared() bool {
+	return !l.allocator.spareWanted() && (!l.zeroer.due() || l.zeroer.room() == 0)
+}
 
 // ZerosUnsynced reports whether a segment has zeros that wait for their sync.
 func (l *Log) ZerosUnsynced() bool { return l.queue.unsynced != nil }

@@ -41,7 +41,7 @@ const (
 	zeroChunkBytes     = pacing.PieceBytesMin // one write of zeros into a spare
 	spareChunkBytes    = 1 << 20              // while the spare is being made, and the most on an idle log
 	unindexedMin       = 2                    // full segments without a sidecar that may hold up the next spare
-	zerosFreeDivisor   = 16                   // no zeros are written with less than 1/n of a segment free
+	zerosFreeDivisor   = 16                   // zeros leave 1/n of a segment free
 	zerosDonePercent   = 80                   // of the active segment, by which the spare is to have all its zeros
 	indexLateDivisor   = 4                    // indexing no longer rests once 1/n of the next segment is full
 	dropsAtOnce        = pacing.FilesMax / 4  // segments that are removed before their space is awaited

@@ -7,6 +7,8 @@ type worker struct {
 	kicks chan struct{}
 	stop  chan struct{}
 	done  chan struct{}
+
+	sleeping *time.Timer // reused, because producing must make no garbage
 }
 
 func newWorker() worker { return worker{kicks: make(chan struct{}, 1)} }
@@ -44,10 +46,15 @@ func (w *worker) loop(step func() time.Duration) {
 
 // sleep is for a long step. A kick ends it early, and so does stopAndWait.
 func (w *worker) sleep(d time.Duration) {
+	if w.sleeping == nil {
+		w.sleeping = time.NewTimer(d)
+	}
+	w.sleeping.Reset(d)
+	defer w.sleeping.Stop()
 	select {
 	case <-w.stop:
 	case <-w.kicks:
-	case <-time.After(d):
+	case <-w.sleeping.C:
 	}
 }
 

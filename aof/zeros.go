@@ -43,7 +43,7 @@ func (z *zeroer) noteCommitSize(bytes int64) {
 
 // step writes zeros for as long as any are due.
 func (z *zeroer) step() (again time.Duration) {
-	if !z.due() {
+	if !z.due() || z.room() == 0 {
 		return 0
 	}
 	zeros, free, err := disk.AnonBlocks(spareChunkBytes / BlockBytes)
@@ -53,17 +53,23 @@ func (z *zeroer) step() (again time.Duration) {
 	defer free()
 	job := z.l.budget.Job(slow.NewSegment)
 	defer z.unsynced.sync()
-	for err == nil && z.due() {
+	for room := int64(0); err == nil && z.due(); {
 		if z.early() {
 			if wait := z.untilIdle(); wait > 0 { // An idle log gets them at once.
 				z.sleep(wait)
 				continue
 			}
 		}
+		if room <= 0 { // Asking makes garbage, so it is not done for each piece.
+			if room = z.room(); room == 0 {
+				break
+			}
+		}
 		chunk := zeros[:zeroChunkBytes]
 		if b := z.l.budget; b.Idle() {
 			chunk = zeros[:min(b.PieceBytes(), spareChunkBytes)]
 		}
+		room -= int64(len(chunk))
 		// The blocks are chosen only after the rest, because commits to them have to wait.
 		err = job.Piece(int64(len(chunk)), func() error { return z.write(chunk) })
 	}
@@ -93,8 +99,16 @@ func (z *zeroer) due() bool {
 	s, _ := z.next()
 	l.mu.Unlock()
 	l.maintenance.Unlock()
-	// With copy-on-write, zeros could find the disk full.
-	return s != nil && !z.stopping() && !l.lacks(l.o.SegmentBytes/zerosFreeDivisor)
+	return s != nil && !z.stopping()
+}
+
+// room returns how many zeros may be written, and leave as much free. With copy-on-write, they could fill the disk.
+func (z *zeroer) room() int64 {
+	bytes := z.l.o.SegmentBytes / zerosFreeDivisor
+	if z.l.lacks(2 * bytes) {
+		return 0
+	}
+	return bytes
 }
 
 // write writes the next chunk. Unless a spare has merely found no space, a failure stops the log: the write may have
