@@ -97,7 +97,11 @@ func (b *backlog) timeAnother(addr string) (time.Duration, error) {
 		if err != nil {
 			return 0, err
 		}
-		b.held = append(b.held, receipts...)
+		if b.keys > 0 { // Their leases keep the rest of each key waiting.
+			b.held = append(b.held, receipts...)
+		} else if err := acknowledge(c, receipts); err != nil { // or due ones would fill max_in_flight
+			return 0, err
+		}
 		left -= others
 	}
 	return time.Since(start), nil
