@@ -172,10 +172,12 @@ func TestSustainedWritesDoNotStallInAFullTransfer(t *testing.T) {
 	away.release()
 	started := away.process
 	l.mustNotStall(10, 3*burstBytes/4, 50*ms) // long enough for Raft's backoff after the follower's restart
+
+	written := l.main.highestIndex() // housekeeping may add an entry at any later moment
 	time.Sleep(100 * ms)
 	if away.process == started {
 		t.Error("the follower has not restarted to install the leader's files")
-	} else if !away.serving() || away.server.Broker().Applied() < l.main.highestIndex() {
+	} else if !away.serving() || away.server.Broker().Applied() < written {
 		t.Error("the follower has not caught up")
 	}
 }
