@@ -62,12 +62,15 @@ func TestJoinReplaysWhatACutHasLeft(t *testing.T) {
 	r.putAt("t", 0, "a")
 	r.piped("pairs")
 	r.putAt("u", 100, strings.Repeat("x", 5000)) // so large a state is not saved for a few small messages
+	r.piped("pairs")
+	r.putAt("t", 1, "y") // It is read after that save, which would be lost too if it shared a frame with b.
+	r.piped("pairs")
 	r.putAt("t", 101, "b")
 	r.putAt("u", 102, "c")
 	r.piped("pairs")
 	r.stopped()
 	r.rot("b")
-	r.repair(0, "offsets 1 to 1", "--cut")
+	r.repair(0, "offsets 2 to 2", "--cut")
 	r.start()
 	r.putAt("t", 102, "d")
 	r.piped("pairs", `"rows":1`, `"lost":1`)

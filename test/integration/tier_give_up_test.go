@@ -72,7 +72,8 @@ func TestReadersPassAFileThatIsGivenUp(t *testing.T) {
 		}
 	}
 	const page, reset = "GET /broker/consume/t/g/0?offset=", `"reason":"repaired","from":2,"to":4`
-	rest("pages", p.do(page+"0", `"next_offset":2`)+p.do(page+"2", reset))
+	// Without the limit, the first page would go on if another reader has brought the third file into the cache.
+	rest("pages", p.do(page+"0&limit=2", `"next_offset":2`)+p.do(page+"2", reset))
 	rest("an export", p.do("GET /broker/consume/t/g?until=end"))
 	rest("SQL", p.do(sql))
 	takeUntil("msg-5")

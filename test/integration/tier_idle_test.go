@@ -58,8 +58,7 @@ func (s *tallyStore) Delete(ctx context.Context, name string) error {
 // costs a request for a file, and a day adds only a claim to the store and to the log.
 func TestIdleTieredTopicsMakeOnlyTheDailyListing(t *testing.T) {
 	testkit.Slow(t)
-	testkit.Bulky(t)
-	t.Parallel()
+	testkit.Bulky(t) // It is not parallel: beside the other slow tests, its uploads take ten times as long.
 	const topics, day = 1000, 24 * time.Hour
 	s := servertest.New(t, servertest.Options{Args: []string{"--tier-to", servertest.TierDir}})
 	directory, err := objstore.Open(s.TierDisk(), objstore.Location{URL: servertest.TierDir})
