@@ -72,8 +72,14 @@ func TestReadersPassAFileThatIsGivenUp(t *testing.T) {
 		}
 	}
 	const page, reset = "GET /broker/consume/t/g/0?offset=", `"reason":"repaired","from":2,"to":4`
-	// Without the limit, the first page would go on if another reader has brought the third file into the cache.
-	rest("pages", p.do(page+"0&limit=2", `"next_offset":2`)+p.do(page+"2", reset))
+	for range 2 { // A page ends before the gap, unless the third file is in the cache, as it is the second time.
+		pages, fromGap := p.do(page+"0"), p.do(page+"2", reset)
+		if strings.Contains(pages, `"next_offset":2`) {
+			pages += fromGap
+		}
+		p.has(pages, reset)
+		rest("pages", pages)
+	}
 	rest("an export", p.do("GET /broker/consume/t/g?until=end"))
 	rest("SQL", p.do(sql))
 	takeUntil("msg-5")
