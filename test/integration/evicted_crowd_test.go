@@ -50,6 +50,7 @@ func TestManyReadersOutlastAFrozenStore(t *testing.T) {
 			return err
 		},
 	}
+	want := byPartition(all, partitions)
 	var running sync.WaitGroup
 	for i := range readers {
 		running.Go(func() {
@@ -61,7 +62,7 @@ func TestManyReadersOutlastAFrozenStore(t *testing.T) {
 					time.Sleep(200 * time.Millisecond)
 					continue
 				}
-				if err != nil || !slices.Equal(byPartition(r.got, partitions), byPartition(all, partitions)) {
+				if err != nil || !slices.Equal(byPartition(r.got, partitions), want) {
 					t.Errorf("reader %d: %v, %v", i, r.got, err)
 				}
 				return
