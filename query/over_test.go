@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ayder/query"
+	"ayder/test/testkit"
 )
 
 // pushAll gives a pipeline messages like "a 1000", with that key in k and that time in at.
@@ -70,6 +71,7 @@ func TestOverInAPipeline(t *testing.T) {
 }
 
 func TestDeduplicationKeepsFewBytesForEachLiveKey(t *testing.T) {
+	testkit.Bulky(t)
 	const live = 50_000
 	p, err := topics{}.pipe(t, "WITH (state_expiry = '50 seconds')",
 		"SELECT * FROM t QUALIFY row_number() OVER (PARTITION BY id ORDER BY _time) = 1")

@@ -112,6 +112,7 @@ func TestAPipelineTellsOfItsTable(t *testing.T) {
 // A part of a table would give wrong rows, so the query is not just truncated.
 func TestATableNeedsMemoryForItsKeysAlone(t *testing.T) {
 	testkit.Slow(t)
+	testkit.Bulky(t)
 	t.Parallel()
 	s := startSingle(t, servertest.Options{Args: []string{"--memory-limit=128MiB"}})
 	s.must("POST", "/broker/topics", `{"name":"t","compact":true}`)

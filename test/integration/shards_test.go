@@ -67,9 +67,12 @@ func TestNodesDifferInTheirShards(t *testing.T) {
 		slices.Sort(indexes)
 		return len(slices.Compact(indexes))
 	}
-	g.Delay(5 * time.Millisecond)
+	var delay time.Duration
 	testkit.Eventually(t, "two entries under way, and one for all that waited", func() bool {
+		g.Delay(0)
 		g.Lead(g.Nodes[0])
+		delay += 5 * time.Millisecond // All writes must arrive within one round trip, also on a busy machine.
+		g.Delay(delay)
 		return writeToAll() <= 3
 	})
 	g.Delay(0)

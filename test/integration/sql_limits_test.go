@@ -147,6 +147,7 @@ func TestStalledReadersOfResultsLeaveWorkersAndMemoryToOthers(t *testing.T) {
 }
 
 func TestPartialTotalsAreAnError(t *testing.T) {
+	testkit.Bulky(t)
 	t.Parallel()
 	s := servertest.Start(t, smallServer)
 	p := patternTest{t, s.Addr, "dev"}
