@@ -148,7 +148,7 @@ func TestTokensPrintNothingSecret(t *testing.T) {
 
 func TestCheck(t *testing.T) {
 	long := strings.Repeat("L", tokenBytesMax)
-	tokens := mustParse(t, "t1:t2@read:p@q@write:x/y+z==:"+long)
+	tokens := mustParse(t, "t1@admin:t2@read:p@q@write:x/y+z==@read:"+long)
 	accepted := []string{
 		"Bearer t1", "bearer t1", "BEARER   t2", " Bearer t1\t", "Bearer p@q", "Bearer x/y+z==", "Bearer " + long,
 		basic("", "t1"), basic("fluent", "t2"), basic("übung", "p@q"), basic("u", long),
@@ -206,13 +206,13 @@ func TestParseFile(t *testing.T) {
 		return path
 	}
 	tokens, err := ParseFile(textfile.OS,
-		write("# shippers\n\n  t1@read \r\nwith:colon@write/logs\n\t# indented comment\nlast"))
+		write("# shippers\n\n  t1@read \r\nwith:colon@write/logs\n\t# indented comment\nLa5t"))
 	if err != nil || tokens.size() != 3 {
 		t.Fatalf("%v, %v", tokens, err)
 	}
 	for header, want := range map[string]string{
 		"Bearer t1": "read", "Bearer with:colon": "write/logs", basic("u", "with:colon"): "write/logs",
-		"Bearer last": "read+write+admin",
+		"Bearer La5t": "read+write+admin",
 	} {
 		if scope, err := tokens.Check([]byte(header)); err != nil || scope.String() != want {
 			t.Errorf("%s: %v, %v, want %s", header, scope, err, want)
@@ -338,6 +338,9 @@ func FuzzParse(f *testing.F) {
 				secret, scopeText = token[:at], token[at+1:]
 			}
 			scope, err := tokens.Check([]byte("Bearer " + secret))
+			if err != nil && secret == token && plainWord.MatchString(secret) && tokens.Warnings() != nil {
+				continue // ignored beside a real secret
+			}
 			if err != nil {
 				t.Fatalf("%q is not found in %q", secret, text)
 			}

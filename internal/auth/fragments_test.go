@@ -70,7 +70,8 @@ func TestSecretsThatResembleFragmentsWork(t *testing.T) {
 		tokens, err := parseLines(nil, strings.NewReader(file))
 		testkit.Must(t, err)
 		for line := range strings.FieldsSeq(file) {
-			if secret, _, _ := strings.Cut(line, "@"); tokens.Find([]byte(secret)) == nil {
+			// The line "a" only sets the margin, and is ignored beside a real secret.
+			if secret, _, _ := strings.Cut(line, "@"); line != "a" && tokens.Find([]byte(secret)) == nil {
 				t.Errorf("%q: %s does not work", file, secret)
 			}
 		}

@@ -73,6 +73,7 @@ func Parse(text string) (*Tokens, error) {
 			return nil, fmt.Errorf("token %d: %w", position, err)
 		}
 	}
+	t.dropWords()
 	return t, nil
 }
 
@@ -141,6 +142,7 @@ func parseLines(files textfile.Files, r io.Reader) (*Tokens, error) {
 	if err := t.checkBareDirective(); err != nil {
 		return nil, err
 	}
+	t.dropWords()
 	return t, nil
 }
 
@@ -175,12 +177,13 @@ func (t *Tokens) add(text []byte, position int) error {
 	if len(secret) == len(text) && t.checks.skipFragment(text, &scope) {
 		return nil
 	}
-	t.checks.check(text, secret, &scope)
 	if len(t.entries) == tokensMax {
 		return fmt.Errorf("more than %d tokens", tokensMax)
 	}
 	scope.key = newTicketKey(secret)
-	return t.insert(&entry{digest: t.hash(secret), scope: scope})
+	e := &entry{digest: t.hash(secret), scope: scope}
+	t.checks.check(text, secret, e)
+	return t.insert(e)
 }
 
 func (t *Tokens) insert(e *entry) error {
@@ -194,6 +197,20 @@ func (t *Tokens) insert(e *entry) error {
 	t.entries[key] = e
 	t.byTicketID[e.scope.key.id()] = &e.scope
 	return nil
+}
+
+func (t *Tokens) remove(e *entry) {
+	delete(t.byTicketID, e.scope.key.id())
+	key := binary.LittleEndian.Uint64(e.digest[:])
+	head := t.entries[key]
+	link := &head
+	for *link != e {
+		link = &(*link).next
+	}
+	*link = e.next
+	if t.entries[key] = head; head == nil {
+		delete(t.entries, key)
+	}
 }
 
 // find returns the scope of a presented secret, nil if it is not ours.

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"regexp"
 	"slices"
-	"strconv"
 	"time"
 )
 
@@ -48,7 +47,7 @@ var (
 type tokenChecks struct {
 	inFile   bool
 	warnings []Warning // one for each reason, however many tokens there are
-	word     int       // the position of the first plain word that has all roles by default
+	words    []*entry  // the plain words that have all roles by default
 	secret   bool      // some token is no plain word
 	skipped  int       // fragments
 	indented bool      // the present line is, further than the last that was no fragment
@@ -61,8 +60,8 @@ func (c *tokenChecks) warn(scope *Scope, harm Harm, reason string) {
 }
 
 // check looks at a token, of which text is the whole.
-func (c *tokenChecks) check(text, secret []byte, scope *Scope) {
-	warn := func(harm Harm, reason string) { c.warn(scope, harm, reason) }
+func (c *tokenChecks) check(text, secret []byte, e *entry) {
+	warn := func(harm Harm, reason string) { c.warn(&e.scope, harm, reason) }
 	switch {
 	case placeholder.Match(secret):
 		warn(Guessable, "a token looks like a placeholder, and is taken as it stands; put the secret in its place")
@@ -86,30 +85,34 @@ func (c *tokenChecks) check(text, secret []byte, scope *Scope) {
 	}
 	if !plainWord.Match(secret) {
 		c.secret = true
-	} else if c.word == 0 && len(secret) == len(text) {
-		c.word = scope.position
+	} else if len(secret) == len(text) {
+		c.words = append(c.words, e)
+	}
+}
+
+// dropWords ends the parsing of a set. Beside a real secret, a plain word without grants is a user's name or a heading,
+// and as a token it would let in whoever guesses it. Like a fragment, it is skipped and reported.
+func (t *Tokens) dropWords() {
+	c := &t.checks
+	closed := c.secret || len(t.rules) > 0 // something is meant to keep strangers out
+	if len(c.words) == 0 || (!closed && (c.inFile || t.size() == 1)) {
+		return
+	}
+	const advice = "; remove it, or add @read+write+admin if it is a secret"
+	first := &c.words[0].scope
+	if !closed { // Where all tokens are words, somebody is trying things out, and no secret is undermined.
+		c.warn(first, Harmless, "a plain word is a token with all roles, because a colon separates tokens, "+
+			"not a name from a password"+advice)
+		return
+	}
+	c.warn(first, Ineffective, "a plain word without grants is ignored, because anybody could guess it"+advice)
+	for _, e := range c.words {
+		t.remove(e)
 	}
 }
 
 // Warnings lists what the operator should look at.
-func (t *Tokens) Warnings() []Warning {
-	c := &t.checks
-	closed := c.secret || len(t.rules) > 0 // something is meant to keep strangers out
-	if c.word == 0 || (!closed && (c.inFile || t.size() == 1)) {
-		return c.warnings
-	}
-	cause := "a colon separates tokens, not a name from a password"
-	if c.inFile {
-		cause = "every line is a token, unless it begins with #"
-	}
-	reason := "a plain word is a token with all roles, because " + cause +
-		"; remove it, or add @read+write+admin if it is meant"
-	harm := Harmless // Where all tokens are words, somebody is trying things out, and no secret is undermined.
-	if closed {
-		harm = Guessable
-	}
-	return append(slices.Clip(c.warnings), Warning{c.word, strconv.Itoa(c.word), reason, harm})
-}
+func (t *Tokens) Warnings() []Warning { return t.checks.warnings }
 
 // exampleSecrets are those of the manual and the deployment files.
 var exampleSecrets = []string{"dev", "change-me", "secret", "root-secret", "shop-secret"}

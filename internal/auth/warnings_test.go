@@ -26,12 +26,12 @@ func warningsOf(t *testing.T, text string) []Warning {
 
 func TestPlausibleMistakesInTokensGetAWarning(t *testing.T) {
 	for want, texts := range map[string][]string{
-		"1 a plain word .* can be guessed": {
+		"1 a plain word .* as written": {
 			"alice:§@read", "Alice:§", "ADMIN:§", "svc_orders-2:§@write", "alice:hunter2!x@read",
 			"Tokens\n§\n", "[tokens]\n§@read\n", "---\n§\n", "//readers\n§@read\n",
 			"Services\nissuer i https://i.test audience=a\njwt i sub=a read\n",
 		},
-		"2 a plain word .* can be guessed": {
+		"2 a plain word .* as written": {
 			"§:read", "§@read:write", "§@read:orders.", "§@read:bob:§2@write",
 		},
 		"2 an option.* as written":   {"§:read+write", "§@write:rate=100/s", "§@read:expires=2030-01-31"},
@@ -52,6 +52,21 @@ func TestPlausibleMistakesInTokensGetAWarning(t *testing.T) {
 				strings.Contains(got, strong) || strings.Contains(got, "alice") {
 				t.Errorf("%q: %s, want %s", text, got, want)
 			}
+		}
+	}
+}
+
+func TestANameBesideASecretIsNoToken(t *testing.T) {
+	file, err := parseLines(nil, strings.NewReader("alice\n"+strong+"@read\nbob\nguest@view\n"))
+	testkit.Must(t, err)
+	for _, tokens := range []*Tokens{file, mustParse(t, "alice:"+strong+"@read:bob:guest@view")} {
+		for secret, want := range map[string]bool{"alice": false, "bob": false, strong: true, "guest": true} {
+			if got := tokens.find([]byte(secret)) != nil; got != want {
+				t.Errorf("%s is a token: %t", secret, got)
+			}
+		}
+		if tokens.size() != 2 || len(tokens.byTicketID) != 2 {
+			t.Errorf("%s, of which %d sign tickets", tokens, len(tokens.byTicketID))
 		}
 	}
 }
