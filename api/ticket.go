@@ -57,9 +57,10 @@ func (r *route) signed(path, query string) string {
 }
 
 // webhookTest returns the route for a HEAD or GET with a ticket to post messages, or nil. Providers send one before
-// they save a webhook. It is checked like the POST, and does nothing.
+// they save a webhook. It is checked like the POST, and does nothing. One with a body is a delivery, which must not
+// get 200 without being stored.
 func (g *gate) webhookTest(req *httpparse.Request, n *node) *route {
-	if req.Method != httpparse.GET && req.Method != httpparse.HEAD {
+	if (req.Method != httpparse.GET && req.Method != httpparse.HEAD) || req.HasBody() {
 		return nil
 	}
 	query, ticket := cutTicket(req.Query)
