@@ -12,7 +12,7 @@ import (
 )
 
 func TestAStreamWithAJWTKeepsItsMaxAge(t *testing.T) {
-	issuer, tokens := acceptingJWTs(t, "dev\n", "read")
+	issuer, tokens := acceptingJWTs(t, "dev@read+write+admin\n", "read")
 	f, other := newClusterFixture(t, "auto", tokens), newOtherNode(1)
 	f.foreign(other.create(t, "t", 2))
 	c, r := f.dial()

@@ -208,7 +208,8 @@ func (t *Tokens) remove(e *entry) {
 		link = &(*link).next
 	}
 	*link = e.next
-	if t.entries[key] = head; head == nil {
+	t.entries[key] = head
+	if head == nil {
 		delete(t.entries, key)
 	}
 }

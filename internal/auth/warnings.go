@@ -98,7 +98,7 @@ func (t *Tokens) dropWords() {
 	if len(c.words) == 0 || (!closed && (c.inFile || t.size() == 1)) {
 		return
 	}
-	const advice = "; remove it, or add @read+write+admin if it is a secret"
+	const advice = "; remove it, or add @read+write+admin if it is meant"
 	first := &c.words[0].scope
 	if !closed { // Where all tokens are words, somebody is trying things out, and no secret is undermined.
 		c.warn(first, Harmless, "a plain word is a token with all roles, because a colon separates tokens, "+

@@ -123,7 +123,9 @@ func TestSeriesWithoutTheHeaderEndsWithANewTopic(t *testing.T) {
 // startTenants returns a server with the topics a.1, b.1 and c.1, and a function that replaces its tokens.
 func startTenants(t *testing.T, lines string) (patternTest, *servertest.Server, func(lines string)) {
 	file := filepath.Join(t.TempDir(), "tokens")
-	write := func(lines string) { testkit.Must(t, os.WriteFile(file, []byte("dev\n"+lines+"\n"), 0o600)) }
+	write := func(lines string) {
+		testkit.Must(t, os.WriteFile(file, []byte("dev@read+write+admin\n"+lines+"\n"), 0o600))
+	}
 	write(lines)
 	p, s := startPatternTest(t, "--bearer-tokens-file="+file)
 	for _, topic := range []string{"a.1", "b.1", "c.1"} {

@@ -46,7 +46,7 @@ func TestAPipelineWhoseCreatorHasLostTheRightIsAProblem(t *testing.T) {
 	const views = "view=acme.a,view=acme.b,view/acme.dev."
 	const vendor = "first@read+write+admin/v.," + views + ";name=vendor"
 	const rule = "jwt i sub=* read+write+admin/u.{sub}.,view=acme.a;name=users"
-	file := newTokenFile(t, "dev\n"+issuer.Line("i", true)+vendor+"\n"+rule+"\n")
+	file := newTokenFile(t, "dev@read+write+admin\n"+issuer.Line("i", true)+vendor+"\n"+rule+"\n")
 	s := servertest.Start(t, servertest.Options{Env: file.env()})
 	root, creator := connectWith(t, s.Addr, "dev"), connectWith(t, s.Addr, "first")
 	root.expect(201, `POST /broker/topics {"name":"acme.a"}`)

@@ -40,7 +40,7 @@ const ticketSecret = "ticket-secret 0123456789abcdefghijklmnop\n"
 
 // usersOf gives each subject of an issuer its own names.
 func usersOf(t *testing.T, issuer *jwttest.Issuer) *tokenFile {
-	return newTokenFile(t, "dev\n"+ticketSecret+issuer.Line("i", false)+
+	return newTokenFile(t, "dev@read+write+admin\n"+ticketSecret+issuer.Line("i", false)+
 		"jwt i sub=* read+write/user.{sub}.,read=news;name=users\n")
 }
 

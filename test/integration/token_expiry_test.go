@@ -22,7 +22,8 @@ func TestTheLibraryOutlastsItsJWT(t *testing.T) {
 	t.Parallel()
 	issuer, end := jwttest.New(t, "i"), time.Now().Add(time.Hour).Truncate(time.Second)
 	rules := "jwt i sub=billing read=orders,write=invoices\njwt i sub=* read+write\n"
-	s := servertest.Start(t, servertest.Options{Env: newTokenFile(t, "dev\n"+issuer.Line("i", true)+rules).env()})
+	tokens := newTokenFile(t, "dev@read+write+admin\n"+issuer.Line("i", true)+rules)
+	s := servertest.Start(t, servertest.Options{Env: tokens.env()})
 	root := connectWith(t, s.Addr, "dev")
 	for _, topic := range []string{"orders", "invoices", "quiet"} {
 		root.expect(201, `POST /broker/topics {"name":"`+topic+`","partitions":1}`)

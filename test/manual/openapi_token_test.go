@@ -13,7 +13,7 @@ import (
 // token describes a JWT. Its rule needs a file of tokens, and so a server of its own.
 func (d *documentTest) token() {
 	issuer, path := jwttest.New(d, "i"), filepath.Join(d.TempDir(), "tokens")
-	lines := "dev\n" + issuer.Line("i", true) + "jwt i sub=* read=orders,write/shop.;rate=10/s\n" +
+	lines := "dev@read+write+admin\n" + issuer.Line("i", true) + "jwt i sub=* read=orders,write/shop.;rate=10/s\n" +
 		"ticket-secret 0123456789abcdefghijklmnop\n"
 	testkit.Must(d, os.WriteFile(path, []byte(lines), 0o600))
 	first := d.c

@@ -42,7 +42,8 @@ func startProvider(t *testing.T) *provider {
 	}
 	tokens := filepath.Join(t.TempDir(), "tokens")
 	testkit.Must(t, os.WriteFile(tokens,
-		fmt.Appendf(nil, "dev\nissuer op %s audience=ayder\njwt op sub=* write=from.{sub}\n", p.url), 0o600))
+		fmt.Appendf(nil, "dev@read+write+admin\nissuer op %s audience=ayder\njwt op sub=* write=from.{sub}\n", p.url),
+		0o600))
 	o, kafka := withListener(t, proc.Options{Args: []string{"--bearer-tokens-file", tokens}})
 	p.server, p.kafka = proc.Run(t, o), kafka
 	return p
