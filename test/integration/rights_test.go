@@ -101,7 +101,7 @@ const tenantsMax = 3000
 var roleSets = []string{"read", "write", "admin", "read+write", "read+admin", "write+admin", "read+write+admin"}
 
 func tokensOfTheWalk(t *testing.T, issuer *jwttest.Issuer) []string {
-	tokens := []string{root, onlyStreams + "@read+write+admin/chat/1/"}
+	tokens := []string{root + "@read+write+admin", onlyStreams + "@read+write+admin/chat/1/"}
 	for _, roles := range roleSets {
 		tokens = append(tokens, roles+"@"+roles)
 	}
