@@ -409,10 +409,14 @@ func TestExportsAndQueriesWaitOutAShortFailure(t *testing.T) {
 	w := startTwins(t)
 	w.store.Fail()
 	const sql = "SELECT v FROM " + tieredTwin
-	if _, err := w.reader("").page("POST", "/broker/sql?timeout_ms=100", sql, ""); err == nil ||
-		!strings.Contains(err.Error(), "tier_unavailable") {
-		t.Errorf("a query whose time is up: %v", err)
-	}
+	// On a busy machine its time can be up before it has a worker.
+	testkit.Eventually(t, "a query whose time is up names the store", func() bool {
+		_, err := w.reader("").page("POST", "/broker/sql?timeout_ms=100", sql, "")
+		if err == nil {
+			t.Fatal("a query has succeeded without the store")
+		}
+		return strings.Contains(err.Error(), "tier_unavailable")
+	})
 	reads := map[string]func(*twinReader) error{
 		"partition": twinStream(0, "/broker/consume/T/g/1?until=end", ""),
 		"topic":     twinStream(0, "/broker/consume/T/g?until=end", ""),
