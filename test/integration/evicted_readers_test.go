@@ -705,6 +705,7 @@ func TestClientsOutlastTheStore(t *testing.T) {
 // not downloaded again for every page.
 func TestManyEvictedPartitionsAreMergedByTime(t *testing.T) {
 	testkit.Slow(t)
+	testkit.Bulky(t)
 	t.Parallel()
 	const valueBytes = 2000
 	for partitions, each := range map[int]int{40: 300, 100: 150} { // 120 messages make a row group
