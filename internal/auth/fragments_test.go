@@ -59,9 +59,10 @@ func TestAFileOfOnlyAFragmentLoadsAndAdmitsNobody(t *testing.T) {
 
 func TestSecretsThatResembleFragmentsWork(t *testing.T) {
 	for _, file := range []string{
-		"a\n  c2VjcmV0cw==", "a\n  abcdefghijk=", "a\n  key=" + strong, "a\ncorrect=horse-battery", "a\nadmin",
-		"  a\n  admin", "  admin", "a\nreader/" + strong, "a\nname=" + strong + "@read+write+admin",
-		"a\n  key=9f86d081884c7d659a2feaa0c55ad015", "admin;" + strong, "read," + strong, "prefix=" + strong,
+		"a@read\n  c2VjcmV0cw==", "a\n  abcdefghijk=", "a@read\n  key=" + strong,
+		"a\ncorrect=horse-battery", "a\nadmin",
+		"  a\n  admin", "  admin", "a@read\nreader/" + strong, "a@read\nname=" + strong + "@read+write+admin",
+		"a@read\n  key=9f86d081884c7d659a2feaa0c55ad015", "admin;" + strong, "read," + strong, "prefix=" + strong,
 		"+abcdefghij=", "=" + strong, "key=/" + strong,
 		"ci:2026-11-01:" + strong, "prod=2026-11-01-" + strong,
 		"viewer=" + strong, "daily=" + uuid, "daily=9f86d081884c7d65", "read=p#9Lx!2vQ&7z^Rm4",
@@ -70,8 +71,7 @@ func TestSecretsThatResembleFragmentsWork(t *testing.T) {
 		tokens, err := parseLines(nil, strings.NewReader(file))
 		testkit.Must(t, err)
 		for line := range strings.FieldsSeq(file) {
-			// The line "a" only sets the margin, and is ignored beside a real secret.
-			if secret, _, _ := strings.Cut(line, "@"); line != "a" && tokens.Find([]byte(secret)) == nil {
+			if secret, _, _ := strings.Cut(line, "@"); tokens.Find([]byte(secret)) == nil {
 				t.Errorf("%q: %s does not work", file, secret)
 			}
 		}
