@@ -338,8 +338,9 @@ func FuzzParse(f *testing.F) {
 				secret, scopeText = token[:at], token[at+1:]
 			}
 			scope, err := tokens.Check([]byte("Bearer " + secret))
-			if err != nil && secret == token && plainWord.MatchString(secret) && tokens.Warnings() != nil {
-				continue // ignored beside a real secret
+			ignoresWords := strings.Contains(fmt.Sprint(tokens.Warnings()), "without grants is ignored")
+			if err != nil && secret == token && plainWord.MatchString(secret) && ignoresWords {
+				continue
 			}
 			if err != nil {
 				t.Fatalf("%q is not found in %q", secret, text)
