@@ -1,0 +1,72 @@
+package auth
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"ayder/test/testkit"
+)
+
+func mustParseFile(t *testing.T, lines ...string) *Tokens {
+	t.Helper()
+	tokens, err := parseLines(nil, strings.NewReader(strings.Join(lines, "\n")))
+	testkit.Must(t, err)
+	return tokens
+}
+
+func TestAGeneratedPasswordIsNoPlainWord(t *testing.T) {
+	for _, password := range []string{
+		"Xokbeh-rimwu8-fazgyt", "qzjxw-vbnmr-tplkd", "kqzjxwvbnmrt-plmoknijbuhv-qazwsxedcrfv", "xkqjzhvbnmwpd482",
+	} {
+		if tokens := mustParseFile(t, password, strong+"@read"); tokens.find([]byte(password)) == nil {
+			t.Errorf("%s has stopped working: %v", password, tokens.Warnings())
+		}
+	}
+}
+
+func TestAUsualNameBesideASecretIsIgnoredOrReported(t *testing.T) {
+	for _, name := range []string{
+		"Alice.Smith", "billingService", "OrderService", "SHOP_API", "k8s", "user1001", "svc-orders-prod-eu",
+		"administrators", "[Read-Only]",
+	} {
+		tokens := mustParse(t, name+":"+strong+"@read")
+		if scope := tokens.find([]byte(name)); scope != nil && len(tokens.Warnings()) == 0 {
+			t.Errorf("%s may %s, and nothing warns of it", name, scope)
+		}
+	}
+}
+
+func TestAWordLikeAPlaceholderBesideASecretIsNoToken(t *testing.T) {
+	for _, word := range []string{"<services>", "none", "null", "true"} {
+		if scope := mustParseFile(t, word, strong+"@read").find([]byte(word)); scope != nil {
+			t.Errorf("%s may %s", word, scope)
+		}
+	}
+}
+
+func TestARepeatedWordDoesNotKeepTokensFromLoading(t *testing.T) {
+	for _, word := range []string{"---", "alice"} {
+		file := fmt.Sprintf("%s\n%s@read\n%[1]s\n%[2]s2@write\n", word, strong)
+		if _, err := parseLines(nil, strings.NewReader(file)); err != nil {
+			t.Errorf("a file with %s twice: %v", word, err)
+		}
+	}
+	if _, err := Parse("alice:" + strong + "@read:alice:" + strong + "2@read"); err != nil {
+		t.Errorf("a name with its old and its new secret: %v", err)
+	}
+}
+
+func TestEveryIgnoredWordIsReported(t *testing.T) {
+	tokens := mustParseFile(t, "[services]", strong+"@read", "ops")
+	if said := fmt.Sprint(tokens.Warnings()); tokens.find([]byte("ops")) == nil && !strings.Contains(said, "3") {
+		t.Errorf("line 3 has stopped working, and is not named: %s", said)
+	}
+}
+
+func TestAnIgnoredHeadingIsNotSaidToBeAToken(t *testing.T) {
+	said := fmt.Sprint(mustParseFile(t, "Services:", strong+"@read").Warnings())
+	if strings.Contains(said, "counts as one token") {
+		t.Error(said)
+	}
+}
