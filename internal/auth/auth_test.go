@@ -108,7 +108,7 @@ func TestParseErrors(t *testing.T) {
 		{"a b", "token 1: it contains white space"},
 		{"ü", "token 1: it contains"},
 		{strings.Repeat("x", tokenBytesMax+1), "token 1: it is longer than 512 bytes"},
-		{"a:b:a@read", "token 3: it is a duplicate of token 1"},
+		{"a:b:a@read", "token 1: it is a duplicate of token 3"},
 	}
 	for _, tt := range tests {
 		if tokens, err := Parse(tt.text); err == nil || !strings.HasPrefix(err.Error(), tt.want) || tokens != nil {
@@ -338,8 +338,7 @@ func FuzzParse(f *testing.F) {
 				secret, scopeText = token[:at], token[at+1:]
 			}
 			scope, err := tokens.Check([]byte("Bearer " + secret))
-			ignoresWords := strings.Contains(fmt.Sprint(tokens.Warnings()), "without grants is ignored")
-			if err != nil && secret == token && plainWord.MatchString(secret) && ignoresWords {
+			if err != nil && secret == token && wordSpelling.MatchString(secret) && tokens.IgnoredWords() != nil {
 				continue
 			}
 			if err != nil {

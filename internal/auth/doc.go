@@ -22,8 +22,8 @@
 //
 // The list is the value of AYDER_BEARER_TOKENS, which also accepts the C program's format, t1@rate:burst:daily,t2.
 //
-// White space and quotes around a token are not part of it. A plain word without a scope is ignored if the set has a
-// real secret or a rule for JWTs.
+// White space and quotes around a token are not part of it. A plain word of up to 15 bytes without a scope is
+// ignored if the set has a real secret or a rule for JWTs.
 //
 // The scope starts at the last "@", so that a scoped secret may contain one. The prefix restricts the names of topics
 // and KV namespaces, and the paths of streams; all but a name's bytes and "/" are percent-encoded in it. The server

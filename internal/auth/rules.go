@@ -140,8 +140,10 @@ var errTicketSecretForm = fmt.Errorf("ticket-secret must be followed by at least
 // checkBareDirective refuses the line that an empty variable leaves of a ticket-secret. It would be a token that
 // anybody knows, and that may do everything. A file without issuers keeps that meaning.
 func (t *Tokens) checkBareDirective() error {
-	if s := t.find([]byte("ticket-secret")); s != nil && t.HasIssuers() {
-		return fmt.Errorf("line %d: %w", s.position, errTicketSecretForm)
+	for _, w := range t.checks.words {
+		if string(w.text) == "ticket-secret" && t.HasIssuers() {
+			return fmt.Errorf("line %d: %w", w.scope.position, errTicketSecretForm)
+		}
 	}
 	return nil
 }

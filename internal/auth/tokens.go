@@ -73,8 +73,7 @@ func Parse(text string) (*Tokens, error) {
 			return nil, fmt.Errorf("token %d: %w", position, err)
 		}
 	}
-	t.dropWords()
-	return t, nil
+	return t.settleWords()
 }
 
 // ParseFile reads one token per line; empty lines and lines that start with "#" are skipped, white
@@ -136,14 +135,13 @@ func parseLines(files textfile.Files, r io.Reader) (*Tokens, error) {
 			margin = indent
 		}
 	}
-	if t.size() == 0 && len(t.rules) == 0 && t.checks.skipped == 0 {
+	if t.size()+len(t.rules)+len(t.checks.words) == 0 && t.checks.skipped == 0 {
 		return nil, errors.New("the file holds no token")
 	}
 	if err := t.checkBareDirective(); err != nil {
 		return nil, err
 	}
-	t.dropWords()
-	return t, nil
+	return t.settleWords()
 }
 
 func newTokens() *Tokens {
@@ -177,12 +175,15 @@ func (t *Tokens) add(text []byte, position int) error {
 	if len(secret) == len(text) && t.checks.skipFragment(text, &scope) {
 		return nil
 	}
-	if len(t.entries) == tokensMax {
+	if len(t.entries)+len(t.checks.words) == tokensMax {
 		return fmt.Errorf("more than %d tokens", tokensMax)
 	}
 	scope.key = newTicketKey(secret)
 	e := &entry{digest: t.hash(secret), scope: scope}
-	t.checks.check(text, secret, e)
+	if t.checks.holdWord(text, secret, e) {
+		return nil
+	}
+	t.checks.check(text, secret, &e.scope)
 	return t.insert(e)
 }
 
@@ -197,21 +198,6 @@ func (t *Tokens) insert(e *entry) error {
 	t.entries[key] = e
 	t.byTicketID[e.scope.key.id()] = &e.scope
 	return nil
-}
-
-func (t *Tokens) remove(e *entry) {
-	delete(t.byTicketID, e.scope.key.id())
-	key := binary.LittleEndian.Uint64(e.digest[:])
-	head := t.entries[key]
-	link := &head
-	for *link != e {
-		link = &(*link).next
-	}
-	*link = e.next
-	t.entries[key] = head
-	if head == nil {
-		delete(t.entries, key)
-	}
 }
 
 // find returns the scope of a presented secret, nil if it is not ours.

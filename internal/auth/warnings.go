@@ -33,9 +33,6 @@ var (
 			`(?i:true|false|off|none|null|nil|undefined))$`)
 	// filePath has no capitals, unlike base64 that begins with a slash.
 	filePath = regexp.MustCompile(`^(\.{0,2}|~)(/[a-z0-9._-]+)+$`)
-	// plainWord is a name, a role, a prefix or a heading, with punctuation around it. Random text is hardly ever so.
-	plainWord = regexp.MustCompile(
-		`^\W*([A-Z]{1,12}|[A-Z]?[a-z]{0,13}\d{0,3}([._+/=,;-][a-z]{0,13}\d{0,3}){0,2})\W*$`)
 	// misjoinedRoles are joined by something other than a plus, so that one is read as a secret's end or as a prefix.
 	misjoinedRoles = regexp.MustCompile(`@(read|write|admin)([@/](read|write|admin))+($|[/;+])`)
 	assignment     = regexp.MustCompile(`^(AYDER|RF)_\w+=`)
@@ -47,8 +44,10 @@ var (
 type tokenChecks struct {
 	inFile   bool
 	warnings []Warning // one for each reason, however many tokens there are
-	words    []*entry  // the plain words that have all roles by default
-	secret   bool      // some token is no plain word
+	words    []word    // they wait for the end of the set
+	phrase   *Scope    // the first token without grants that is spelled like a word, but too long for one
+	secret   bool      // some token is a real secret
+	ignored  []int     // the positions of words
 	skipped  int       // fragments
 	indented bool      // the present line is, further than the last that was no fragment
 }
@@ -60,15 +59,13 @@ func (c *tokenChecks) warn(scope *Scope, harm Harm, reason string) {
 }
 
 // check looks at a token, of which text is the whole.
-func (c *tokenChecks) check(text, secret []byte, e *entry) {
-	warn := func(harm Harm, reason string) { c.warn(&e.scope, harm, reason) }
+func (c *tokenChecks) check(text, secret []byte, scope *Scope) {
+	warn := func(harm Harm, reason string) { c.warn(scope, harm, reason) }
 	switch {
 	case placeholder.Match(secret):
 		warn(Guessable, "a token looks like a placeholder, and is taken as it stands; put the secret in its place")
-		return
 	case filePath.Match(secret):
 		warn(Guessable, "a token looks like a path, and is taken as it stands; name a file in AYDER_BEARER_TOKENS_FILE")
-		return
 	case joinedLines.Match(secret):
 		warn(Ineffective, "two tokens are joined, and count as one; the second begins 26 characters before the last @")
 	case assignment.Match(secret):
@@ -82,32 +79,6 @@ func (c *tokenChecks) check(text, secret []byte, e *entry) {
 			separator = "line breaks"
 		}
 		warn(Harmless, "a token looks like a list but counts as one token; separate tokens with "+separator)
-	}
-	if !plainWord.Match(secret) {
-		c.secret = true
-	} else if len(secret) == len(text) {
-		c.words = append(c.words, e)
-	}
-}
-
-// dropWords ends the parsing of a set. Beside a real secret, a plain word without grants is a user's name or a heading,
-// and as a token it would let in whoever guesses it. Like a fragment, it is skipped and reported.
-func (t *Tokens) dropWords() {
-	c := &t.checks
-	closed := c.secret || len(t.rules) > 0 // something is meant to keep strangers out
-	if len(c.words) == 0 || (!closed && (c.inFile || t.size() == 1)) {
-		return
-	}
-	const advice = "; remove it, or add @read+write+admin if it is meant"
-	first := &c.words[0].scope
-	if !closed { // Where all tokens are words, somebody is trying things out, and no secret is undermined.
-		c.warn(first, Harmless, "a plain word is a token with all roles, because a colon separates tokens, "+
-			"not a name from a password"+advice)
-		return
-	}
-	c.warn(first, Ineffective, "a plain word without grants is ignored, because anybody could guess it"+advice)
-	for _, e := range c.words {
-		t.remove(e)
 	}
 }
 

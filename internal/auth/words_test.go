@@ -27,13 +27,19 @@ func TestAGeneratedPasswordIsNoPlainWord(t *testing.T) {
 
 func TestAUsualNameBesideASecretIsIgnoredOrReported(t *testing.T) {
 	for _, name := range []string{
-		"Alice.Smith", "billingService", "OrderService", "SHOP_API", "k8s", "user1001", "svc-orders-prod-eu",
+		"Alice.Smith", "billingService", "OrderService", "SHOP_API", "k8s", "user1001", "orders-service-production",
 		"administrators", "[Read-Only]",
 	} {
 		tokens := mustParse(t, name+":"+strong+"@read")
 		if scope := tokens.find([]byte(name)); scope != nil && len(tokens.Warnings()) == 0 {
 			t.Errorf("%s may %s, and nothing warns of it", name, scope)
 		}
+	}
+}
+
+func TestAPassphraseIsARealSecret(t *testing.T) {
+	if scope := mustParse(t, "alice:correct-horse-battery@read").find([]byte("alice")); scope != nil {
+		t.Errorf("alice may %s", scope)
 	}
 }
 

@@ -66,8 +66,37 @@ func createToken(f *pflag.FlagSet) func(*session, []string) error {
 		if needsLineBreak(s.Out) {
 			line = "\n" + line
 		}
-		_, err = fmt.Fprintln(s.Out, line)
-		return err
+		if _, err := fmt.Fprintln(s.Out, line); err != nil {
+			return err
+		}
+		s.warnOfIgnoredWords()
+		return nil
+	}
+}
+
+// outputFile returns a path by which out can be read, and its size, which is 0 unless it is a file. The shell has
+// opened it only for writing.
+func outputFile(out io.Writer) (path string, size int64) {
+	file, ok := out.(*os.File)
+	if !ok {
+		return "", 0
+	}
+	info, err := file.Stat()
+	if err != nil || !info.Mode().IsRegular() {
+		return "", 0
+	}
+	return fmt.Sprint("/dev/fd/", file.Fd()), info.Size()
+}
+
+// warnOfIgnoredWords is for the first real secret of a file, which takes the access of its plain words away.
+func (s *session) warnOfIgnoredWords() {
+	path, size := outputFile(s.Out)
+	if size == 0 {
+		return
+	}
+	if tokens, err := auth.ParseFile(textfile.OS, path); err == nil && tokens.IgnoredWords() != nil {
+		s.warn("the server ignores line %d of this file, because a plain word without grants is no token beside a "+
+			"real secret; see ayder token check", tokens.IgnoredWords()[0])
 	}
 }
 
@@ -77,21 +106,17 @@ var awaitsToken = regexp.MustCompile(`(\n|(^|\s)[A-Z_]+=["']?|(^|\n)[^#\n]*: ?)$
 // needsLineBreak reports whether out is a file whose last line would swallow a token. If the file cannot be read, it
 // says yes, because an empty line does no harm.
 func needsLineBreak(out io.Writer) bool {
-	file, ok := out.(*os.File)
-	if !ok {
+	path, size := outputFile(out)
+	if size == 0 {
 		return false
 	}
-	info, err := file.Stat()
-	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
-		return false
-	}
-	readable, err := os.Open(fmt.Sprint("/dev/fd/", file.Fd())) // The shell has opened it only for writing.
+	readable, err := os.Open(path)
 	if err != nil {
 		return true
 	}
 	defer readable.Close()
-	end := make([]byte, min(info.Size(), 256))
-	_, err = readable.ReadAt(end, info.Size()-int64(len(end)))
+	end := make([]byte, min(size, 256))
+	_, err = readable.ReadAt(end, size-int64(len(end)))
 	return err != nil || !awaitsToken.Match(end)
 }
 
