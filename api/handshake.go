@@ -29,7 +29,7 @@ func (x *exchange) challenge() []byte {
 	return s.echo.find(x.req, x.body)
 }
 
-// answerHandshake stores nothing, so any node may answer. It also serves a GET that only tests the URL.
+// answerHandshake stores nothing, so any node may answer.
 func answerHandshake(l *loop, x *exchange) (reply, error) {
 	challenge := x.challenge()
 	if len(challenge) > challengeBytesMax {
@@ -38,6 +38,16 @@ func answerHandshake(l *loop, x *exchange) (reply, error) {
 	}
 	l.body = append(l.body[:0], challenge...)
 	return reply{status: 200, contentType: "text/plain", header: challengeHeader, body: l.body, tentative: true}, nil
+}
+
+// answerURLTest serves a GET or a HEAD. One with a body is a delivery, which must not get 200 without being stored.
+func answerURLTest(l *loop, x *exchange) (reply, error) {
+	if len(x.body) > 0 && len(x.challenge()) == 0 {
+		e := *wire.ErrMethod.With("a GET only tests the URL, and stores nothing; send the body by POST")
+		e.Header = "Allow: POST\r\n"
+		return reply{}, &e
+	}
+	return answerHandshake(l, x)
 }
 
 // allowDelivery returns the headers that answer the handshake of CloudEvents' webhooks, which is an OPTIONS. That keeps

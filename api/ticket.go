@@ -57,10 +57,9 @@ func (r *route) signed(path, query string) string {
 }
 
 // webhookTest returns the route for a HEAD or GET with a ticket to post messages, or nil. Providers send one before
-// they save a webhook. It is checked like the POST, and does nothing. One with a body is a delivery, which must not
-// get 200 without being stored.
+// they save a webhook. It is checked like the POST, and does nothing.
 func (g *gate) webhookTest(req *httpparse.Request, n *node) *route {
-	if (req.Method != httpparse.GET && req.Method != httpparse.HEAD) || req.HasBody() {
+	if req.Method != httpparse.GET && req.Method != httpparse.HEAD {
 		return nil
 	}
 	query, ticket := cutTicket(req.Query)
@@ -74,7 +73,7 @@ func (g *gate) webhookTest(req *httpparse.Request, n *node) *route {
 	}
 	test := *post
 	test.access = broker.Anywhere
-	test.handler = answerHandshake
+	test.handler = answerURLTest
 	return &test
 }
 

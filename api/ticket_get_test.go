@@ -13,7 +13,7 @@ func TestTheRefusalOfADeliveryByGETNamesTheCause(t *testing.T) {
 	f.create(1)
 	for _, ticket := range []string{hookTicket, `{"method":"POST","url":"/cloudevents/t"}`} {
 		status, text, _ := f.raw("GET", f.ticket("dev", ticket), "a delivery", "Authorization", "")
-		if status < 400 || (!strings.Contains(string(text), "body") && !strings.Contains(string(text), "POST")) {
+		if status != 405 || !strings.Contains(string(text), "send the body by POST") {
 			t.Errorf("%s: %d %s", ticket, status, text)
 		}
 	}

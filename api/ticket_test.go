@@ -171,7 +171,7 @@ func TestTicketsSignWhatAURLMeans(t *testing.T) {
 			t.Errorf("%s %s: %d %q", c.method, c.url, status, text)
 		}
 	}
-	if status, text, _ := f.raw("GET", hook+released, "a delivery", "Authorization", ""); status < 400 {
+	if status, text, _ := f.raw("GET", hook+released, "a delivery", "Authorization", ""); status != 405 {
 		t.Errorf("a GET with a body, which is not stored: %d %q", status, text)
 	}
 	if got := f.messageLines("t", ""); strings.Count(got, "\n") != 3 {
