@@ -60,7 +60,7 @@ func TestAFileOfOnlyAFragmentLoadsAndAdmitsNobody(t *testing.T) {
 func TestSecretsThatResembleFragmentsWork(t *testing.T) {
 	for _, file := range []string{
 		"a@read\n  c2VjcmV0cw==", "a\n  abcdefghijk=", "a@read\n  key=" + strong,
-		"a\ncorrect=horse-battery", "a\nadmin",
+		"a@read\ncorrect=horse-battery", "a\nadmin",
 		"  a\n  admin", "  admin", "a@read\nreader/" + strong, "a@read\nname=" + strong + "@read+write+admin",
 		"a@read\n  key=9f86d081884c7d659a2feaa0c55ad015", "admin;" + strong, "read," + strong, "prefix=" + strong,
 		"+abcdefghij=", "=" + strong, "key=/" + strong,

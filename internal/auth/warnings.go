@@ -44,12 +44,14 @@ var (
 type tokenChecks struct {
 	inFile   bool
 	warnings []Warning // one for each reason, however many tokens there are
-	words    []word    // they wait for the end of the set
-	phrase   *Scope    // the first token without grants that is spelled like a word, but too long for one
-	secret   bool      // some token is a real secret
-	ignored  []int     // the positions of words
 	skipped  int       // fragments
 	indented bool      // the present line is, further than the last that was no fragment
+
+	words      []word // they wait for the end of the set
+	ignored    []int  // their positions, if they are no tokens
+	longName   *Scope // the first token without grants that is spelled like a word, but too long for one
+	random     bool   // some secret is not spelled like a word
+	passphrase bool   // some secret is long
 }
 
 func (c *tokenChecks) warn(scope *Scope, harm Harm, reason string) {

@@ -13,6 +13,8 @@ import (
 const (
 	// wordBytesMax spares generated passwords, whose spelling cannot be told from that of a long name.
 	wordBytesMax = 15
+	// passphraseBytesMin is the length from which a secret is real however it is spelled.
+	passphraseBytesMin = 20
 	// ignoredListedMax keeps a warning short.
 	ignoredListedMax = 20
 )
@@ -32,18 +34,19 @@ type word struct {
 // holdWord reports whether a token, of which text is the whole, must wait for settleWords.
 func (c *tokenChecks) holdWord(text, secret []byte, e *entry) bool {
 	spelled := wordSpelling.Match(secret)
-	short := len(secret) <= wordBytesMax
-	bare := len(secret) == len(text)
-	switch {
-	case spelled && bare && short:
-		c.words = append(c.words, word{text, e})
-		return true
-	case spelled && bare:
-		c.phrase = cmp.Or(c.phrase, &e.scope)
-	case !spelled || !short:
-		c.secret = c.secret || (!placeholder.Match(secret) && !filePath.Match(secret))
+	if !placeholder.Match(secret) && !filePath.Match(secret) {
+		c.random = c.random || !spelled
+		c.passphrase = c.passphrase || len(secret) >= passphraseBytesMin
 	}
-	return false
+	if !spelled || len(secret) < len(text) {
+		return false
+	}
+	if len(secret) > wordBytesMax {
+		c.longName = cmp.Or(c.longName, &e.scope)
+		return false
+	}
+	c.words = append(c.words, word{text, e})
+	return true
 }
 
 // settleWords ends the parsing of a set.
@@ -51,10 +54,11 @@ func (t *Tokens) settleWords() (*Tokens, error) {
 	const advice = "; remove it, or add @read+write+admin if it is meant"
 	c, words := &t.checks, t.checks.words
 	c.words = nil
-	if c.secret || len(t.rules) > 0 {
-		if c.phrase != nil {
-			c.warn(c.phrase, Guessable, "a token is spelled like a name, and has all roles"+advice)
-		}
+	closed := c.random || len(t.rules) > 0 // something is meant to keep strangers out
+	if closed && c.longName != nil {
+		c.warn(c.longName, Guessable, "a token is spelled like a name, and has all roles"+advice)
+	}
+	if closed || c.passphrase {
 		for _, w := range words {
 			c.ignored = append(c.ignored, w.scope.position)
 		}

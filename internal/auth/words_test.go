@@ -38,8 +38,15 @@ func TestAUsualNameBesideASecretIsIgnoredOrReported(t *testing.T) {
 }
 
 func TestAPassphraseIsARealSecret(t *testing.T) {
-	if scope := mustParse(t, "alice:correct-horse-battery@read").find([]byte("alice")); scope != nil {
-		t.Errorf("alice may %s", scope)
+	for other, stays := range map[string]bool{
+		"correct-horse-battery@read": false, "CorrectHorseBatteries": false, "hupvew-kisbo4-Rotqaz": false,
+		"limited-typescript@read": true,
+	} {
+		for _, tokens := range []*Tokens{mustParse(t, "alice:"+other), mustParseFile(t, "alice", other)} {
+			if got := tokens.find([]byte("alice")) != nil; got != stays {
+				t.Errorf("beside %s, alice is a token: %t", other, got)
+			}
+		}
 	}
 }
 
