@@ -200,13 +200,15 @@ func metadata(c *call, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 			resp.Topics = append(resp.Topics, view.describe(t))
 			continue
 		}
+		if asksByID(asked) && asked.Topic != nil {
+			// Java's consumer throws at a topic without a name, and never asks for metadata again. It would take an
+			// empty name for the topic's. Its admin client reports a missing id as unknown, with or without this entry.
+			continue
+		}
 		missing := kmsg.NewMetadataResponseTopic()
 		missing.Topic = asked.Topic
 		missing.TopicID = asked.TopicID
 		missing.ErrorCode = codeOf(err)
-		if asksByID(asked) {
-			missing.Topic = nil
-		}
 		if missing.ErrorCode == notLeaderOrFollower || missing.ErrorCode == requestTimedOut {
 			missing.ErrorCode = leaderNotAvailable
 		}

@@ -61,7 +61,7 @@ func TestFetchByID(t *testing.T) {
 	want(t, "a topic that is made anew", fetch(18, old, fill("t", "new")), "|error 100|0:new ")
 }
 
-// Java gives each of them an empty name.
+// Java gives each of them an empty name, and cannot read an error for one. Other clients give none.
 func TestMetadataByID(t *testing.T) {
 	t.Parallel()
 	c := runBehindNAT(t, servertest.Options{})
@@ -72,6 +72,7 @@ func TestMetadataByID(t *testing.T) {
 		for _, id := range [][16]byte{l.idOf("a"), l.idOf("b"), {1}} {
 			req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: new(""), TopicID: id})
 		}
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{TopicID: [16]byte{2}})
 		for _, n := range c.Nodes {
 			resp, failed := try[*kmsg.MetadataResponse](c.dial(n), req)
 			if failed != nil {

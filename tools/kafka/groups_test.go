@@ -252,6 +252,9 @@ func followsAPattern(g *group, w *writer, _ *proc.Server) {
 	}
 	w.producer = connect(g.t, []string{g.driver.addrs}, eager...) // one that knows the new partition
 	g.wantEachOnce(w.write("log.1", 2))
+	w.create(1, "log.3") // the deletion must not have ended the client's updates of metadata
+	g.awaitShares(3, "a")
+	g.wantEachOnce(w.write("log.3", 1))
 }
 
 func keepsAStaticMember(g *group, w *writer, _ *proc.Server) {
