@@ -38,7 +38,8 @@ func (s *script) topicIDs() {
 	s.fetch("fetch no id", 18, "[]", 0, 0)
 	s.ask("metadata by id", kmsg.Metadata, 12, `{"Topics":[{"Topic":"","TopicID":%s}]}`, old)
 	s.ask("metadata of unknown ids", kmsg.Metadata, 12,
-		`{"Topics":[{"Topic":"","TopicID":%s},{"Topic":"","TopicID":[4]}]}`, unknownID)
+		`{"Topics":[{"TopicID":%s},{"TopicID":[4]}]}`, unknownID)
+	s.ask("Java's metadata of an unknown id", kmsg.Metadata, 12, `{"Topics":[{"Topic":"","TopicID":%s}]}`, unknownID)
 	s.exchange(s.request(kmsg.DeleteTopics, 6, `{"TimeoutMillis":30000,"Topics":[{"TopicID":%s}]}`, old))
 	s.until(`"ErrorCode":100`, kmsg.Metadata, 12, `{"Topics":[{"TopicID":%s}]}`, old)
 	s.fetch("fetch a topic that is made anew", 18, create("anew"), 0, 0)

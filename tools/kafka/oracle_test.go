@@ -29,6 +29,7 @@ var differences = []struct{ field, why string }{
 	{`ErrorMessage$`, "texts for people"},
 	{`(Port|Dir|ClusterID|TopicID.*|ProducerID|MemberID|LeaderID)$`, "each server has its own"},
 	{`LeaderEpoch$`, "Ayder's leader epochs follow the clock"},
+	{`^Java's metadata of an unknown id: \.Topics`, "Ayder leaves out an error that stops Java's consumer"},
 	{`^fetch.*\.NullHeader$`, "nor the difference between a null and an empty value of a header"},
 	{`^commit beyond the end.*ErrorCode$`, "Kafka takes any number"},
 	{`^batch (1|3|10) .*LogAppendTime$`, "to a duplicate Kafka gives its create time"},
