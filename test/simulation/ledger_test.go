@@ -302,7 +302,7 @@ func (l *ledger) compare(stored []partition, index uint64) error {
 			places[m], last[a.sender] = at, m
 		}
 	}
-	for m, a := range l.attempts {
+	for m, a := range byID(l.attempts) {
 		at, is := places[m]
 		_, otherIs := places[a.with]
 		switch owed := l.keeps(a.receipt) && a.index <= index; {
@@ -328,7 +328,7 @@ func (l *ledger) delivered(counts map[*message]int, once func(*message) bool) er
 			}
 		}
 	}
-	for m := range counts {
+	for m := range byID(counts) {
 		if !stored[m] && !l.forkedSince(m.sent) {
 			return fmt.Errorf("%v has come, and %s does not have it", m, l.topic)
 		}

@@ -5,7 +5,10 @@ package simulation
 import (
 	"bytes"
 	"fmt"
+	"iter"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -55,6 +58,17 @@ func (w *world) newMessage(size int) *message {
 }
 
 func (m *message) String() string { return fmt.Sprint("message ", m.id) }
+
+// byID ranges over a map in the same order in every run. That of a large map depends on its keys' addresses.
+func byID[V any](values map[*message]V) iter.Seq2[*message, V] {
+	return func(yield func(*message, V) bool) {
+		for _, m := range slices.SortedFunc(maps.Keys(values), func(a, b *message) int { return a.id - b.id }) {
+			if !yield(m, values[m]) {
+				return
+			}
+		}
+	}
+}
 
 // value is JSON, for pipelines.
 func (m *message) value() []byte {

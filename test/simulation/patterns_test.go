@@ -96,7 +96,7 @@ func (ts *tenants) readOnce(a *account) func(*client.Client) error {
 // checkRead wants every reader to have had all that a topic holds.
 func (ts *tenants) checkRead(topic string) error {
 	stored, err := ts.view().count(topic)
-	for m := range stored {
+	for m := range byID(stored) {
 		for name, a := range ts.readers {
 			if a.got[m] == 0 && m.sent.After(ts.excused[topic]) {
 				return fmt.Errorf("%s has not had %v", name, m)

@@ -92,7 +92,7 @@ func leases(w *world) {
 		s.restartAtFork(p)
 	}
 	w.atEnd("the leases", func() error {
-		for m, all := range deliveries {
+		for m, all := range byID(deliveries) {
 			if err := checkDeliveries(all, !w.had(clockFaults...)); err != nil {
 				return fmt.Errorf("%v: %w", m, err)
 			}

@@ -130,7 +130,7 @@ func (a *account) check() error {
 			}
 		}
 	}
-	for m := range a.got {
+	for m := range byID(a.got) {
 		if !written[m] && !a.forkedSince(m.sent) {
 			return fmt.Errorf("it has got %v, which is not stored", m)
 		}
