@@ -128,7 +128,10 @@ func (s *Service) Status(c *broker.Call, t *engine.Topic) (Status, error) {
 		if on {
 			uploaded = firstWaiting(c.Engine, m, p)
 		}
-		local := max(p.Floor(), c.Engine.LocalFloor(p.Stream()))
+		local := p.Floor()
+		if m != nil && i < len(m.Local) { // The engine's floor may be of a later manifest than the sizes.
+			local = max(local, m.Local[i].Offset)
+		}
 		st.Partitions = append(st.Partitions, PartitionStatus{uint32(i), p.Floor(), uploaded, p.Next(), local})
 	}
 	return st, nil
