@@ -129,8 +129,8 @@ func (s *Service) Status(c *broker.Call, t *engine.Topic) (Status, error) {
 			uploaded = firstWaiting(c.Engine, m, p)
 		}
 		local := p.Floor()
-		if m != nil && i < len(m.Local) { // The engine's floor may be of a later manifest than the sizes.
-			local = max(local, m.Local[i].Offset)
+		if m != nil { // The engine's floor may be of a later manifest than the sizes.
+			local = max(local, at(m.Local, i).Offset)
 		}
 		st.Partitions = append(st.Partitions, PartitionStatus{uint32(i), p.Floor(), uploaded, p.Next(), local})
 	}

@@ -8,8 +8,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-
-	"ayder/test/testkit"
 )
 
 const strong = "Zq8v2LmP4xT7c1Hw9Rb3"
@@ -19,9 +17,7 @@ func warningsOf(t *testing.T, text string) []Warning {
 	if text = strings.ReplaceAll(text, "§", strong); !strings.Contains(text, "\n") {
 		return mustParse(t, text).Warnings()
 	}
-	tokens, err := parseLines(nil, strings.NewReader(text))
-	testkit.Must(t, err)
-	return tokens.Warnings()
+	return mustParseFile(t, text).Warnings()
 }
 
 func TestPlausibleMistakesInTokensGetAWarning(t *testing.T) {
@@ -57,8 +53,7 @@ func TestPlausibleMistakesInTokensGetAWarning(t *testing.T) {
 }
 
 func TestANameBesideASecretIsNoToken(t *testing.T) {
-	file, err := parseLines(nil, strings.NewReader("alice\n"+strong+"@read\nbob\nguest@view\n"))
-	testkit.Must(t, err)
+	file := mustParseFile(t, "alice", strong+"@read", "bob", "guest@view")
 	for _, tokens := range []*Tokens{file, mustParse(t, "alice:"+strong+"@read:bob:guest@view")} {
 		for secret, want := range map[string]bool{"alice": false, "bob": false, strong: true, "guest": true} {
 			if got := tokens.find([]byte(secret)) != nil; got != want {
