@@ -50,7 +50,7 @@ type tokenChecks struct {
 	words      []word // they wait for the end of the set
 	ignored    []int  // their positions, if they are no tokens
 	longName   *Scope // the first token without grants that is spelled like a word, but too long for one
-	random     bool   // some secret is not spelled like a word
+	secret     bool   // some secret cannot be a name: it looks random, or is long and has grants
 	passphrase bool   // some secret is long
 }
 

@@ -25,6 +25,9 @@ const namePart = `([A-Z]{1,15}|[a-z]\d{1,2}[a-z]|[A-Z]?[a-z]{0,15}\d{0,4}|[A-Z]?
 // wordSpelling is that of a name, a role, a prefix or a heading, with punctuation around it.
 var wordSpelling = regexp.MustCompile(`^\W*` + namePart + `([._+/=,;-]` + namePart + `){0,2}\W*$`)
 
+// divider is a line that people draw between the parts of a file.
+var divider = regexp.MustCompile(`^[-=_*~.+/]+$`)
+
 // word is a plain word without grants.
 type word struct {
 	text []byte
@@ -33,15 +36,20 @@ type word struct {
 
 // holdWord reports whether a token, of which text is the whole, must wait for settleWords.
 func (c *tokenChecks) holdWord(text, secret []byte, e *entry) bool {
+	size, hasGrants := len(secret), len(secret) < len(text)
 	spelled := wordSpelling.Match(secret)
-	if !placeholder.Match(secret) && !filePath.Match(secret) {
-		c.random = c.random || !spelled
-		c.passphrase = c.passphrase || len(secret) >= passphraseBytesMin
+	if divider.Match(secret) { // Its length makes it no harder to guess.
+		size, spelled = 0, true
 	}
-	if !spelled || len(secret) < len(text) {
+	if !placeholder.Match(secret) && !filePath.Match(secret) {
+		long := size >= passphraseBytesMin
+		c.secret = c.secret || !spelled || (long && hasGrants)
+		c.passphrase = c.passphrase || long
+	}
+	if !spelled || hasGrants {
 		return false
 	}
-	if len(secret) > wordBytesMax {
+	if size > wordBytesMax {
 		c.longName = cmp.Or(c.longName, &e.scope)
 		return false
 	}
@@ -54,7 +62,7 @@ func (t *Tokens) settleWords() (*Tokens, error) {
 	const advice = "; remove it, or add @read+write+admin if it is meant"
 	c, words := &t.checks, t.checks.words
 	c.words = nil
-	closed := c.random || len(t.rules) > 0 // something is meant to keep strangers out
+	closed := c.secret || len(t.rules) > 0 // something is meant to keep strangers out
 	if closed && c.longName != nil {
 		c.warn(c.longName, Guessable, "a token is spelled like a name, and has all roles"+advice)
 	}

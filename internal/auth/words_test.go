@@ -83,3 +83,31 @@ func TestAnIgnoredHeadingIsNotSaidToBeAToken(t *testing.T) {
 		t.Error(said)
 	}
 }
+
+func TestALongNameBesideAPassphraseIsReported(t *testing.T) {
+	const passphrase = "correct-horse-battery@read"
+	for _, name := range []string{"billing-frontend", "orders-service-production", "[production-services]"} {
+		for _, tokens := range []*Tokens{mustParse(t, name+":"+passphrase), mustParseFile(t, name, passphrase)} {
+			if scope := tokens.find([]byte(name)); scope != nil && len(tokens.Warnings()) == 0 {
+				t.Errorf("%s may %s, and nothing warns of it", name, scope)
+			}
+		}
+	}
+}
+
+func TestADividerIsNoPassphrase(t *testing.T) {
+	for _, divider := range []string{strings.Repeat("-", 40), strings.Repeat("=", 20)} {
+		if tokens := mustParseFile(t, divider, "dev", "reader@read"); tokens.find([]byte("dev")) == nil {
+			t.Errorf("beside %s, dev has stopped working: %v", divider, tokens.Warnings())
+		}
+	}
+}
+
+func TestADividerBesideASecretIsNoToken(t *testing.T) {
+	for _, mark := range []string{"-", "=", "_", "*", "=-"} {
+		line := strings.Repeat(mark, 40)
+		if scope := mustParseFile(t, line, strong+"@read", line).find([]byte(line)); scope != nil {
+			t.Errorf("%s may %s", line, scope)
+		}
+	}
+}
