@@ -320,7 +320,7 @@ func TestCheckAllocatesNothing(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	for _, text := range []string{
 		"t1@read:t2:t3", "a@read+write/orders", "a@b@admin", ":", "@", "a@/", "x@read/", "a@read+read",
-		"a@read=b,write/*;name=c;expires=2030-01-31",
+		"a@read=b,write/*;name=c;expires=2030-01-31", "_____:" + strong,
 	} {
 		f.Add(text)
 	}
@@ -338,7 +338,8 @@ func FuzzParse(f *testing.F) {
 				secret, scopeText = token[:at], token[at+1:]
 			}
 			scope, err := tokens.Check([]byte("Bearer " + secret))
-			if err != nil && secret == token && wordSpelling.MatchString(secret) && tokens.IgnoredWords() != nil {
+			plain := wordSpelling.MatchString(secret) || divider.MatchString(secret)
+			if err != nil && secret == token && plain && tokens.IgnoredWords() != nil {
 				continue
 			}
 			if err != nil {

@@ -38,7 +38,7 @@ type word struct {
 func (c *tokenChecks) holdWord(text, secret []byte, e *entry) bool {
 	size, hasGrants := len(secret), len(secret) < len(text)
 	spelled := wordSpelling.Match(secret)
-	if divider.Match(secret) { // Its length makes it no harder to guess.
+	if !hasGrants && divider.Match(secret) { // Its length makes it no harder to guess.
 		size, spelled = 0, true
 	}
 	if !placeholder.Match(secret) && !filePath.Match(secret) {

@@ -111,3 +111,10 @@ func TestADividerBesideASecretIsNoToken(t *testing.T) {
 		}
 	}
 }
+
+func TestALongSecretOfPunctuationWithGrantsIsARealSecret(t *testing.T) {
+	tokens := mustParse(t, "alice:*~.+/-=_+*~./=-_~+*.=/_-@read")
+	if scope := tokens.find([]byte("alice")); scope != nil {
+		t.Errorf("alice may %s", scope)
+	}
+}
