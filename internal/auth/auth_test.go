@@ -320,7 +320,7 @@ func TestCheckAllocatesNothing(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	for _, text := range []string{
 		"t1@read:t2:t3", "a@read+write/orders", "a@b@admin", ":", "@", "a@/", "x@read/", "a@read+read",
-		"a@read=b,write/*;name=c;expires=2030-01-31", "_____:" + strong,
+		"a@read=b,write/*;name=c;expires=2030-01-31", "_____:" + strong, "=0", "\r0", `"a"@read`,
 	} {
 		f.Add(text)
 	}
@@ -332,14 +332,16 @@ func FuzzParse(f *testing.F) {
 		if text == "" {
 			return
 		}
-		for token := range strings.SplitSeq(text, ":") {
+		for _, item := range listItem.FindAllStringSubmatch(fromCList(text)+":", -1) {
+			token := string(Unquote([]byte(item[1])))
 			secret, scopeText := token, ""
 			if at := strings.LastIndexByte(token, '@'); at >= 0 {
-				secret, scopeText = token[:at], token[at+1:]
+				secret, scopeText = string(Unquote([]byte(token[:at]))), token[at+1:]
 			}
 			scope, err := tokens.Check([]byte("Bearer " + secret))
-			plain := wordSpelling.MatchString(secret) || divider.MatchString(secret)
-			if err != nil && secret == token && plain && tokens.IgnoredWords() != nil {
+			asWord := tokens.IgnoredWords() != nil && (wordSpelling.MatchString(secret) || divider.MatchString(secret))
+			asFragment := tokens.checks.skipped > 0 && fragment.MatchString(secret)
+			if err != nil && secret == token && (asWord || asFragment) {
 				continue
 			}
 			if err != nil {
