@@ -136,8 +136,8 @@ func TestAFoundersWrongClockDoesNotAgeTheRestoredMessages(t *testing.T) {
 	c.Start(c.Nodes...)
 	c.Lead(c.Nodes[1])
 	other.Connect(t).MustProduce(t, "t", 0, []byte("x"))
-	if lead := time.UnixMilli(int64(other.Broker().NowMs())).Sub(other.Now()); lead > 24*time.Hour {
-		t.Errorf("the log's time is %v ahead", lead)
+	if lead := time.UnixMilli(int64(other.Broker().NowMs())).Sub(original.Now()); lead > time.Hour {
+		t.Errorf("the log's time is %v ahead of the original's clock", lead)
 	}
 }
 
