@@ -71,12 +71,27 @@ func (l *Log) removeSegments(gone []*segment) error {
 	defer l.o.Slow.Begin(slow.Delete).End()
 	for ; len(l.unremoved) > 0; l.unremoved = l.unremoved[1:] {
 		s := l.unremoved[0]
-		if err := l.files.remove(s, s.Last < l.markers.begin.get()); err != nil {
+		if err := l.removeSegment(s, s.Last < l.markers.begin.get()); err != nil {
 			return err
 		}
 	}
 	l.unremoved = nil
 	return nil
+}
+
+// removeSegment closes and durably removes a segment. During a truncation it may still be the active one, whose file
+// others get under Log.mu.
+func (l *Log) removeSegment(s *segment, beforeBegin bool) error {
+	l.mu.Lock()
+	f := s.file
+	s.file = nil
+	l.mu.Unlock()
+	if f != nil {
+		if err := f.Close(); err != nil {
+			return err
+		}
+	}
+	return l.files.remove(s, beforeBegin)
 }
 
 // retryRemovals removes what an error has left.

@@ -113,17 +113,11 @@ func (sf *segmentFiles) readAt(job *pacing.Job, s *segment, p []byte, off int64)
 	return disk.ReadTolerantly(sf.pacedStripes.plain(s, job.Reading(f)), p, off)
 }
 
-// remove closes and durably removes a segment. A crash may keep any of several unsynced removals, so each is synced.
+// remove durably removes a closed segment. A crash may keep any of several unsynced removals, so each is synced.
 //
 // The sidecar goes first, or a start would take the segment for lost. But one that lies before the marker begin goes
 // last: a start removes such a sidecar, whereas it would read a segment without one, and might find it damaged.
 func (sf *segmentFiles) remove(s *segment, beforeBegin bool) error {
-	if f := s.file; f != nil {
-		s.file = nil
-		if err := f.Close(); err != nil {
-			return err
-		}
-	}
 	paths := []string{format.SidecarPath(sf.dir, s.First), s.Path()}
 	if beforeBegin {
 		slices.Reverse(paths)

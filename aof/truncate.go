@@ -201,7 +201,7 @@ func (c *truncation) writeToDisk() error {
 // removeFiles is step 1.
 func (c *truncation) removeFiles() error {
 	for _, s := range slices.Backward(c.removed) {
-		if err := c.l.files.remove(s, false); err != nil {
+		if err := c.l.removeSegment(s, false); err != nil {
 			return err
 		}
 	}

@@ -8,11 +8,13 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"ayder/aof"
 	"ayder/aof/aoftest"
 	"ayder/aof/internal/disk"
 	"ayder/internal/record"
+	"ayder/test/testkit"
 )
 
 // The states that a cut can find, by name: each leaves the log with more frames than the cut keeps.
@@ -427,4 +429,31 @@ func TestTruncateBesideReaders(t *testing.T) {
 	readers.Wait()
 	mustEqual(t, x.log.LastIndex(), kept)
 	x.close()
+}
+
+// The race detector is the judge: a check looks at the active segment's file while a cut removes that segment.
+func TestACutMayRemoveTheSegmentThatIsBeingChecked(t *testing.T) {
+	t.Parallel()
+	o := sysOptions(t.TempDir())
+	o.FS = slowRemovals{aof.OS()}
+	l := mustOpen(t, o)
+	defer mustCloseLog(t, l)
+	commit(t, l, l.NewThread(aof.ThreadOptions{}))
+	var checks sync.WaitGroup
+	checks.Go(func() {
+		for l.LastIndex() > 0 && l.Err() == nil {
+			l.CheckDirectory()
+		}
+	})
+	testkit.Must(t, l.Truncate(0))
+	checks.Wait()
+	testkit.Must(t, l.Err())
+}
+
+// slowRemovals leaves time for others between the closing of a file and its removal.
+type slowRemovals struct{ aof.FS }
+
+func (s slowRemovals) Remove(path string) error {
+	time.Sleep(20 * time.Millisecond)
+	return s.FS.Remove(path)
 }
