@@ -121,10 +121,11 @@ func (c *Cluster) Do(
 		}
 	}
 	r.Transit, r.TransitMax = c.answers.Claim(token), c.options.AnswerBytes
-	for err = c.refusal(); err == nil; {
+	err = c.refusal()
+	for first := true; err == nil; first = false {
 		a, err = c.round(ctx, r, once, stream)
 		if missed, is := err.(unserved); is {
-			err = c.awaitElection(ctx, missed.error)
+			err = c.awaitElection(ctx, missed.error, first)
 		} else {
 			return a, err
 		}
@@ -192,9 +193,10 @@ func (c *Cluster) refusal() error {
 
 // awaitElection pauses if another round may succeed, and otherwise returns the refusal. The time counts from the
 // cluster's first failure, so one that has long been without a leader holds no requests.
-func (c *Cluster) awaitElection(ctx context.Context, why error) error {
+func (c *Cluster) awaitElection(ctx context.Context, why error, firstRound bool) error {
 	c.mu.Lock()
-	if c.failingSince.IsZero() || time.Since(c.failedAt) > c.options.Election { // the last outage may be long over
+	// The last outage may be long over. But between two rounds of one request, a gap means only that they are slow.
+	if c.failingSince.IsZero() || (firstRound && time.Since(c.failedAt) > c.options.Election) {
 		c.failingSince = time.Now()
 	}
 	c.failedAt, c.down = time.Now(), nil

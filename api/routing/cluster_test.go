@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -8,10 +9,12 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"ayder/api/proxy"
+	"ayder/broker/problem"
 	"ayder/httpparse"
 	"ayder/internal/remote"
 	"ayder/internal/textfile"
@@ -37,6 +40,13 @@ func clusterOf(t *testing.T, nodes ...http.HandlerFunc) *Cluster {
 	return c
 }
 
+func write(t *testing.T, c *Cluster) (*proxy.Answer, error) {
+	head := &httpparse.Request{MethodText: []byte("POST"), Target: []byte("/kv/a/b")}
+	r := proxy.NewRequest(head, c.nodes[0].Target, nil, false, proxy.Client{})
+	r.Write, r.AwaitMemory = true, func(int) error { return nil }
+	return c.Do(t.Context(), r, nil, false, nil)
+}
+
 func leaderWithoutRoom(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == "/leader" {
 		w.Header().Set("Ayder-Routes", "a hash "+stageDone)
@@ -51,10 +61,7 @@ func TestANodeAtItsLimitOfConnectionsIsPassedOver(t *testing.T) {
 		http.StatusServiceUnavailable: leaderWithoutRoom,
 	} {
 		c := clusterOf(t, leaderWithoutRoom, second)
-		head := &httpparse.Request{MethodText: []byte("POST"), Target: []byte("/kv/a/b")}
-		r := proxy.NewRequest(head, c.nodes[0].Target, nil, false, proxy.Client{})
-		r.Write, r.AwaitMemory = true, func(int) error { return nil }
-		if a, err := c.Do(t.Context(), r, nil, false, nil); err != nil || a.Status != want {
+		if a, err := write(t, c); err != nil || a.Status != want {
 			t.Errorf("got %+v, %v, want the status %d", a, err, want)
 		}
 	}
@@ -65,5 +72,20 @@ func TestALeaderAtItsLimitOfConnectionsStillLeads(t *testing.T) {
 	testkit.Eventually(t, "the cluster is well", func() bool { return c.check(t.Context(), "hash").State == stateOK })
 	if c.current.Load() != 0 {
 		t.Error("requests go to the node that has no room for them")
+	}
+}
+
+func TestARequestGivesUpOnNodesThatAreSlowerThanAnElection(t *testing.T) {
+	const election = 60 * time.Millisecond
+	var rounds atomic.Int32
+	c := clusterOf(t, func(w http.ResponseWriter, _ *http.Request) {
+		if rounds.Add(1) <= 5 { // then it leads, so that the test ends
+			time.Sleep(election)
+			w.WriteHeader(http.StatusTemporaryRedirect)
+		}
+	})
+	c.options.Election = election
+	if _, err := write(t, c); !errors.Is(err, problem.ClusterUnreachable) || rounds.Load() > 2 {
+		t.Errorf("after %d rounds: %v", rounds.Load(), err)
 	}
 }
