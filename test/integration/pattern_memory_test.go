@@ -76,6 +76,7 @@ func TestAMemberWithPlainPollsIsNoFault(t *testing.T) {
 
 func TestGroupsWhosePatternsAreNotStoredAreNoFault(t *testing.T) {
 	testkit.Slow(t)
+	testkit.Bulky(t)
 	p, _ := startPatternTest(t)
 	const storedMax, joiners = 10_000, 50
 	const join = `POST /broker/groups/g%d/join {"member":"m","pattern":"t.*","session_ms":300000}`

@@ -177,6 +177,7 @@ func TestPatternBeyondItsLimit(t *testing.T) {
 // The offsets of so many topics exceed what other polls and commits may have.
 func TestPatternMemberHoldsThousandsOfTopics(t *testing.T) {
 	testkit.Slow(t)
+	testkit.Bulky(t)
 	p, s := startPatternTest(t, "--body-bytes=2097152", "--segment-bytes=8388608")
 	const topics = 4000
 	name := func(i int) string { return fmt.Sprintf("o.%0240d", i) }

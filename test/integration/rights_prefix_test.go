@@ -48,6 +48,7 @@ func TestNoPathLeadsOutOfAPrefix(t *testing.T) {
 
 func TestATenantCannotFillTheSchemaRegistry(t *testing.T) {
 	testkit.Slow(t)
+	testkit.Bulky(t)
 	t.Parallel()
 	s := servertest.Start(t, servertest.Options{Env: []string{"AYDER_BEARER_TOKENS=dev:shop@write/shop."}})
 	shop := s.Connect(t)
