@@ -121,11 +121,11 @@ func (c *Cluster) Do(
 		}
 	}
 	r.Transit, r.TransitMax = c.answers.Claim(token), c.options.AnswerBytes
-	err = c.refusal()
-	for first := true; err == nil; first = false {
+	var wait electionWait
+	for err = c.refusal(); err == nil; {
 		a, err = c.round(ctx, r, once, stream)
 		if missed, is := err.(unserved); is {
-			err = c.awaitElection(ctx, missed.error, first)
+			err = c.awaitElection(ctx, missed.error, &wait)
 		} else {
 			return a, err
 		}
@@ -191,16 +191,35 @@ func (c *Cluster) refusal() error {
 	return nil
 }
 
+// electionWait bounds one request's wait. The cluster's clock cannot: slow rounds and others' answers restart it.
+type electionWait struct {
+	since, failedAt time.Time
+	renewed         bool
+}
+
+// over notes a failed round, and reports whether the request has waited for longer than an election. A long round
+// begins the wait anew, because a leader may have held a poll. It does so once, because the nodes may just be slow.
+func (w *electionWait) over(election time.Duration) bool {
+	now := time.Now()
+	if w.since.IsZero() {
+		w.since = now
+	} else if !w.renewed && now.Sub(w.failedAt) > election {
+		w.since, w.renewed = now, true
+	}
+	w.failedAt = now
+	return now.Sub(w.since) > election
+}
+
 // awaitElection pauses if another round may succeed, and otherwise returns the refusal. The time counts from the
 // cluster's first failure, so one that has long been without a leader holds no requests.
-func (c *Cluster) awaitElection(ctx context.Context, why error, firstRound bool) error {
+func (c *Cluster) awaitElection(ctx context.Context, why error, wait *electionWait) error {
+	over := wait.over(c.options.Election)
 	c.mu.Lock()
-	// The last outage may be long over. But between two rounds of one request, a gap means only that they are slow.
-	if c.failingSince.IsZero() || (firstRound && time.Since(c.failedAt) > c.options.Election) {
+	if c.failingSince.IsZero() || time.Since(c.failedAt) > c.options.Election { // the last outage may be long over
 		c.failingSince = time.Now()
 	}
 	c.failedAt, c.down = time.Now(), nil
-	if why != errNoLeader || time.Since(c.failingSince) > c.options.Election {
+	if why != errNoLeader || over || time.Since(c.failingSince) > c.options.Election {
 		defer c.mu.Unlock()
 		c.down = c.unreachable(why)
 		return c.down

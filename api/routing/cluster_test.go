@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -40,10 +41,10 @@ func clusterOf(t *testing.T, nodes ...http.HandlerFunc) *Cluster {
 	return c
 }
 
-func write(t *testing.T, c *Cluster) (*proxy.Answer, error) {
-	head := &httpparse.Request{MethodText: []byte("POST"), Target: []byte("/kv/a/b")}
+func send(t *testing.T, c *Cluster, method string) (*proxy.Answer, error) {
+	head := &httpparse.Request{MethodText: []byte(method), Target: []byte("/kv/a/b")}
 	r := proxy.NewRequest(head, c.nodes[0].Target, nil, false, proxy.Client{})
-	r.Write, r.AwaitMemory = true, func(int) error { return nil }
+	r.Write, r.AwaitMemory = method != "GET", func(int) error { return nil }
 	return c.Do(t.Context(), r, nil, false, nil)
 }
 
@@ -61,7 +62,7 @@ func TestANodeAtItsLimitOfConnectionsIsPassedOver(t *testing.T) {
 		http.StatusServiceUnavailable: leaderWithoutRoom,
 	} {
 		c := clusterOf(t, leaderWithoutRoom, second)
-		if a, err := write(t, c); err != nil || a.Status != want {
+		if a, err := send(t, c, "POST"); err != nil || a.Status != want {
 			t.Errorf("got %+v, %v, want the status %d", a, err, want)
 		}
 	}
@@ -85,7 +86,51 @@ func TestARequestGivesUpOnNodesThatAreSlowerThanAnElection(t *testing.T) {
 		}
 	})
 	c.options.Election = election
-	if _, err := write(t, c); !errors.Is(err, problem.ClusterUnreachable) || rounds.Load() > 2 {
+	if _, err := send(t, c, "POST"); !errors.Is(err, problem.ClusterUnreachable) || rounds.Load() > 3 {
 		t.Errorf("after %d rounds: %v", rounds.Load(), err)
+	}
+}
+
+func TestALongPollWaitsThroughASecondElection(t *testing.T) {
+	const election = 300 * time.Millisecond
+	var rounds atomic.Int32
+	c := clusterOf(t, func(w http.ResponseWriter, _ *http.Request) {
+		switch rounds.Add(1) {
+		case 1:
+			w.WriteHeader(http.StatusTemporaryRedirect)
+		case 2: // it leads, and holds the poll until it is deposed
+			time.Sleep(3 * election)
+			w.WriteHeader(http.StatusTemporaryRedirect)
+		}
+	})
+	c.options.Election = election
+	if _, err := send(t, c, "GET"); err != nil {
+		t.Errorf("after %d rounds: %v", rounds.Load(), err)
+	}
+}
+
+func TestAWriteGivesUpWhileOthersAreRateLimited(t *testing.T) {
+	const election = 300 * time.Millisecond
+	began := time.Now()
+	c := clusterOf(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet { // which needs no leader
+			w.WriteHeader(http.StatusTooManyRequests)
+		} else if time.Since(began) < 10*election { // then it leads, so that the test ends
+			w.WriteHeader(http.StatusTemporaryRedirect)
+		}
+	})
+	c.options.Election = election
+	var reads sync.WaitGroup
+	var done atomic.Bool
+	reads.Go(func() {
+		for ; !done.Load(); time.Sleep(election / 3) {
+			_, _ = send(t, c, "GET")
+		}
+	})
+	_, err := send(t, c, "POST")
+	done.Store(true)
+	reads.Wait()
+	if !errors.Is(err, problem.ClusterUnreachable) {
+		t.Errorf("after %v: %v", time.Since(began), err)
 	}
 }
