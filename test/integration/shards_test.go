@@ -71,7 +71,8 @@ func TestNodesDifferInTheirShards(t *testing.T) {
 	testkit.Eventually(t, "two entries under way, and one for all that waited", func() bool {
 		g.Delay(0)
 		g.Lead(g.Nodes[0])
-		delay += 5 * time.Millisecond // All writes must arrive within one round trip, also on a busy machine.
+		// All writes must arrive within one round trip, also on a busy machine.
+		delay = min(2*delay+5*time.Millisecond, time.Second)
 		g.Delay(delay)
 		return writeToAll() <= 3
 	})
