@@ -1,6 +1,9 @@
 package api
 
-import "ayder/api/wire"
+import (
+	"ayder/api/wire"
+	"ayder/httpparse"
+)
 
 // Before some senders deliver webhooks, they post or get a challenge, which the receiver has to return.
 
@@ -40,14 +43,23 @@ func answerHandshake(l *loop, x *exchange) (reply, error) {
 	return reply{status: 200, contentType: "text/plain", header: challengeHeader, body: l.body, tentative: true}, nil
 }
 
-// answerURLTest serves a GET or a HEAD. One with a body is a delivery, which must not get 200 without being stored.
+// answerURLTest serves a GET or a HEAD. One that brings data is a delivery, which must not get 200 without being
+// stored.
 func answerURLTest(l *loop, x *exchange) (reply, error) {
-	if len(x.body) > 0 && len(x.challenge()) == 0 {
-		e := *wire.ErrMethod.With("a GET only tests the URL, and stores nothing; send the body by POST")
-		e.Header = "Allow: POST\r\n"
-		return reply{}, &e
+	switch {
+	case len(x.challenge()) > 0:
+	case len(x.body) > 0:
+		return reply{}, refuseDelivery("send the body by POST")
+	case x.req.Method == httpparse.GET && x.hasIgnoredParams():
+		return reply{}, refuseDelivery("a sender that puts its event into the URL must deliver by POST, in the body")
 	}
 	return answerHandshake(l, x)
+}
+
+func refuseDelivery(advice string) error {
+	e := *wire.ErrMethod.With("a GET only tests the URL, and stores nothing; %s", advice)
+	e.Header = "Allow: POST\r\n"
+	return &e
 }
 
 // allowDelivery returns the headers that answer the handshake of CloudEvents' webhooks, which is an OPTIONS. That keeps

@@ -31,6 +31,11 @@ func (r *route) withoutIgnored(query []byte) []byte {
 	return bytes.Join(pairs, []byte("&"))
 }
 
+func (x *exchange) hasIgnoredParams() bool {
+	query, _ := x.splitTicket()
+	return len(x.route.withoutIgnored(query)) < len(query)
+}
+
 // ignoredNames is the list of ignore_params, with the parameter that echo names.
 func ignoredNames(list []string, echo requestField) []string {
 	if echo.place == inQuery {

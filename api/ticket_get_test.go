@@ -29,3 +29,31 @@ func TestAGETWithAnEmptyChunkedBodyTestsAWebhook(t *testing.T) {
 		t.Errorf("%d %s", status, text)
 	}
 }
+
+// Some senders, such as SMS gateways, deliver by GET with the event in the query.
+func TestADeliveryInIgnoredParametersIsRefused(t *testing.T) {
+	f := newFixture(t, "auto", fourLoops)
+	f.create(4)
+	for _, call := range []string{"produce", "produce-ndjson"} {
+		url := f.hook(call + "?partition=3&echo=query:challenge&ignore_params=*")
+		for _, c := range []struct {
+			method, added string
+			status        int
+			says          string
+		}{
+			{"GET", "&msisdn=4477&text=hello", 405, "must deliver by POST"},
+			{"GET", "", 200, ""},
+			{"GET", "&_=1700000000", 200, ""},
+			{"GET", "&mode=subscribe&challenge=115", 200, "115"},
+			{"HEAD", "&msisdn=4477", 200, ""},
+		} {
+			status, text, _ := f.raw(c.method, url+c.added, "", "Authorization", "")
+			if status != c.status || !strings.Contains(string(text), c.says) {
+				t.Errorf("%s %v: %d %s", call, c, status, text)
+			}
+		}
+	}
+	if got := f.values("t", 3); len(got) > 0 {
+		t.Error(got)
+	}
+}
