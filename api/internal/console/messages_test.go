@@ -207,6 +207,21 @@ func TestMessageOpened(t *testing.T) {
 	p.mustBeClean()
 }
 
+func TestAMessageShowsEveryHeaderInItsOrder(t *testing.T) {
+	p, s := newTab(t), server(t)
+	post(t, s, "/broker/topics/relayed/produce-ndjson?partition=0&envelope=1",
+		`{"value":"v","header_pairs":[["via","ZWRnZQ=="],["7","/wA="],["via","WsO8cmljaA=="]]}`)
+	p.open(s.Addr, "dev", "#/messages/relayed")
+	p.sees("Live")
+	p.openFirst()
+	p.sees("Headers")
+	shown := p.ask(`[...document.querySelectorAll("h2 + .facts :is(dt, dd)")].map((e) => e.textContent).join("|")`)
+	if shown != "via|edge|7|/wA= (base64)|via|Zürich" {
+		t.Error(shown)
+	}
+	p.mustBeClean()
+}
+
 func TestMessagesDecoded(t *testing.T) {
 	p, s := newTab(t), server(t)
 	post(t, s, "/broker/schemas", avroSchema)

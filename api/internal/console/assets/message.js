@@ -9,11 +9,14 @@ import { form } from './dialog.js';
 import { topicField } from './names.js';
 import { whole } from './search.js';
 import { valueView } from './value.js';
-import { fromBase64, percentEncoded, preview } from './bytes.js';
+import { asText, fromBase64, percentEncoded, preview } from './bytes.js';
 import { bytes, count, dateTime, moment } from './format.js';
 
 const keyOf = (m) => (m.key == null && m.key_b64 == null ? null : { text: m.key, base64: m.key_b64 });
 const valueOf = (m) => (m.decoded ? { text: m.decoded } : { text: m.value, base64: m.value_b64 });
+
+// headersOf lists names and values. The server adds header_pairs where an object would lose some, as with a repeated name.
+const headersOf = (m) => m.header_pairs?.map(([name, base64]) => [name, asText(fromBase64(base64)) ?? `${base64} (base64)`]) ?? Object.entries(m.headers ?? {});
 
 export const messageHeadings = { partition: 'Part.', offset: 'Offset', time: 'Time', key: 'Key', preview: 'Value' };
 
@@ -27,7 +30,7 @@ export function messageRow(m, request, say) {
 }
 
 function opened(m, topic, say) {
-  const key = keyOf(m), headers = Object.entries(m.headers ?? {});
+  const key = keyOf(m), headers = headersOf(m);
   const facts = new Facts({
     Partition: String(m.partition), Offset: count(m.offset), Time: dateTime(m.ts_ms), 'Uncompressed size': bytes(m.size),
     Key: key ? key.text ?? `${key.base64} (base64)` : 'none',
@@ -39,7 +42,7 @@ function opened(m, topic, say) {
     button('Send again', () => sendAgain(m, topic, say)));
   return [
     facts.node,
-    headers.length > 0 && [h('h2', {}, 'Headers'), new Facts(Object.fromEntries(headers)).node],
+    headers.length > 0 && [h('h2', {}, 'Headers'), h('dl', { class: 'facts' }, headers.map(([name, value]) => h('div', {}, h('dt', {}, name), h('dd', {}, value))))],
     m.decode_error && h('p', { class: 'problem' }, `It cannot be decoded: ${m.decode_error}`),
     m.value === null ? h('p', {}, 'The value is null. In a compacted topic, that deletes the key.') : valueView(valueOf(m), m.decoded && 'decoded by its schema'),
     actions,
