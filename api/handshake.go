@@ -51,7 +51,8 @@ func answerURLTest(l *loop, x *exchange) (reply, error) {
 	case len(x.body) > 0:
 		return reply{}, refuseDelivery("send the body by POST")
 	case x.req.Method == httpparse.GET && x.hasIgnoredParams():
-		return reply{}, refuseDelivery("a sender that puts its event into the URL must deliver by POST, in the body")
+		return reply{}, refuseDelivery(
+			"this one adds parameters but is no handshake: send events in the body of a POST")
 	}
 	return answerHandshake(l, x)
 }

@@ -26,7 +26,7 @@ func (r *route) withoutIgnored(query []byte) []byte {
 	pairs := slices.DeleteFunc(bytes.Split(query, []byte("&")), func(pair []byte) bool {
 		escaped, _, _ := bytes.Cut(pair, []byte("="))
 		name := formText(escaped)
-		return !r.params.has(paramOf(name)) && matchesAny(patterns, name)
+		return len(pair) > 0 && !r.params.has(paramOf(name)) && matchesAny(patterns, name)
 	})
 	return bytes.Join(pairs, []byte("&"))
 }

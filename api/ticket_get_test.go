@@ -41,8 +41,9 @@ func TestADeliveryInIgnoredParametersIsRefused(t *testing.T) {
 			status        int
 			says          string
 		}{
-			{"GET", "&msisdn=4477&text=hello", 405, "must deliver by POST"},
+			{"GET", "&msisdn=4477&text=hello", 405, "in the body of a POST"},
 			{"GET", "", 200, ""},
+			{"GET", "&", 200, ""},
 			{"GET", "&_=1700000000", 200, ""},
 			{"GET", "&mode=subscribe&challenge=115", 200, "115"},
 			{"HEAD", "&msisdn=4477", 200, ""},
@@ -55,5 +56,35 @@ func TestADeliveryInIgnoredParametersIsRefused(t *testing.T) {
 	}
 	if got := f.values("t", 3); len(got) > 0 {
 		t.Error(got)
+	}
+}
+
+// A request behind a write to another loop waits for it, and must still find its method and its query.
+func TestAURLTestKeepsItsAnswerBehindAPipelinedWrite(t *testing.T) {
+	for _, c := range []struct {
+		name, method, added string
+		status              int
+	}{
+		{"test", "GET", "", 200},
+		{"head", "HEAD", "", 200},
+		{"handshake", "GET", "&challenge=115", 200},
+		{"delivery", "GET", "&text=hello", 405},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			f := newFixture(t, "auto", fourLoops)
+			f.create(4)
+			conn, r := f.dial()
+			for p := range 4 {
+				url := f.hook(fmt.Sprintf("produce?partition=%d&echo=query:challenge&ignore_params=*", p))
+				fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nv"+
+					"%s %s HTTP/1.1\r\nHost: a\r\n\r\n", url, c.method, url+c.added)
+				if status, text := answer(t, r, "POST"); status != 200 {
+					t.Fatalf("the write to partition %d: %d %s", p, status, text)
+				}
+				if status, text := answer(t, r, c.method); status != c.status {
+					t.Errorf("behind partition %d: %d %s", p, status, text)
+				}
+			}
+		})
 	}
 }

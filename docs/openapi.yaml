@@ -3391,7 +3391,7 @@ paths:
         the signed parameter of its name, so add `from_ts_ms=0` to end a search by time. The position of a list or a feed cannot be changed.
 
         The order and the percent escapes of the parameters do not matter, and one named `_` is ignored. HEAD and GET without a body and with a ticket
-        to post messages get an empty 200, and store nothing. A GET with parameters of `ignore_params` gets 405, unless `echo` answers it.
+        to post messages get an empty 200, and store nothing. A GET with a parameter of `ignore_params` or `echo` gets 405, unless it is a handshake.
         OPTIONS with `WebHook-Request-Origin` gets `WebHook-Allowed-Origin`.
       requestBody:
         required: true
