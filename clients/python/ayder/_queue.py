@@ -57,6 +57,7 @@ class Worker:
         self._takes: set[int] = set()  # These are the ids of the calls.
         self._running: set[Lease] = set()
         self._supervisor: Task | None = None
+        self._supervisor_known = Signal()  # A Ctrl-C before this would wait for no job, so none is taken.
         self._errors: list[Exception] = []
         self._silent_until: dict[str, float] = {}  # These are the limits that it has warned of.
         self._warning = Lock()
@@ -68,6 +69,7 @@ class Worker:
         self._transport.closing.listen(self._stopping.set)
         try:
             self._supervisor = self._io.start(partial(self._supervise, concurrency))
+            self._supervisor_known.set()
             await self._io.wait(self._stopping)
         finally:
             try:
@@ -92,6 +94,7 @@ class Worker:
     async def _supervise(self, concurrency: int) -> None:
         slots: list[Task] = []
         try:
+            await self._io.wait(self._supervisor_known, self._stopping)
             while len(slots) < concurrency:
                 slots.append(self._io.start(self._take_jobs))
             while not self._stopping.is_set:

@@ -259,6 +259,24 @@ class WireTest(unittest.TestCase):
         with self.assertLogs("ayder", "WARNING"):
             self.assertRaisesRegex(ayder.ServerError, "403", self.connect(script).work, "t", "g", handler, lease=0.1)
 
+    def test_ctrl_c_during_a_workers_start_leaves_no_job_running(self) -> None:
+        def start_slowly(thread: threading.Thread) -> None:
+            start(thread)
+            if threading.current_thread() is threading.main_thread():
+                running.wait(0.3)  # On a busy machine, the new thread can get far before its starter goes on.
+                raise KeyboardInterrupt
+
+        def handler(_: ayder.Job) -> None:
+            running.set()
+            returned.wait(1)
+
+        start, running, returned = threading.Thread.start, threading.Event(), threading.Event()
+        client = self.connect(lambda _: response(200, {"messages": [JOB]}))
+        self.addCleanup(returned.set)
+        with patch("threading.Thread.start", start_slowly):
+            self.assertRaises(KeyboardInterrupt, client.work, "t", "g", handler)
+        self.assertEqual(sum(map(is_ack, self.heads)), int(running.is_set()))
+
     def test_the_handlers_of_two_workers_may_both_close_the_client(self) -> None:
         def handler(_: ayder.Job) -> None:
             both.wait()
