@@ -35,6 +35,8 @@ function opened(m, topic, say) {
     Partition: String(m.partition), Offset: count(m.offset), Time: dateTime(m.ts_ms), 'Uncompressed size': bytes(m.size),
     Key: key ? key.text ?? `${key.base64} (base64)` : 'none',
   });
+  const headerFacts = new Facts();
+  for (const [name, value] of headers) headerFacts.add(name, value);
   const copied = m.decoded ?? m.value ?? m.value_b64;
   const actions = m.value !== null && h('div', { class: 'actions' },
     button('Copy the value', () => copy(copied, copied === m.value_b64 ? 'The value is copied, in base64.' : 'The value is copied.', say)),
@@ -42,7 +44,7 @@ function opened(m, topic, say) {
     button('Send again', () => sendAgain(m, topic, say)));
   return [
     facts.node,
-    headers.length > 0 && [h('h2', {}, 'Headers'), h('dl', { class: 'facts' }, headers.map(([name, value]) => h('div', {}, h('dt', {}, name), h('dd', {}, value))))],
+    headers.length > 0 && [h('h2', {}, 'Headers'), headerFacts.node],
     m.decode_error && h('p', { class: 'problem' }, `It cannot be decoded: ${m.decode_error}`),
     m.value === null ? h('p', {}, 'The value is null. In a compacted topic, that deletes the key.') : valueView(valueOf(m), m.decoded && 'decoded by its schema'),
     actions,

@@ -58,9 +58,17 @@ export class Facts {
 
   update(values) {
     for (const [name, value] of Object.entries(values)) {
-      if (!this.values.has(name)) this.node.append(h('div', {}, h('dt', {}, name), this.values.set(name, h('dd')).get(name)));
-      text(this.values.get(name), value);
+      if (this.values.has(name)) text(this.values.get(name), value);
+      else this.add(name, value);
     }
+  }
+
+  // add appends a row, even if one has that name.
+  add(name, value) {
+    const shown = h('dd');
+    text(shown, value);
+    this.values.set(name, shown);
+    this.node.append(h('div', {}, h('dt', {}, name), shown));
   }
 }
 
