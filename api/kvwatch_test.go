@@ -253,6 +253,7 @@ func (f *fixture) beginReset(query string) (next func() kvEvent) {
 }
 
 func TestStalledResetsKeepNoCopiesOfTheKeys(t *testing.T) {
+	testkit.Slow(t)
 	if !testkit.OwnProcess(t) {
 		return
 	}

@@ -125,6 +125,7 @@ func TestACommentThatMayHaveSwallowedLinesIsRefused(t *testing.T) {
 }
 
 func TestRetentionWaitsForAStatement(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	f := newFixture(t, "auto", func(o *settings) { o.RetentionNs = int64(5 * time.Millisecond) })
 	f.create(2)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"ayder/internal/binarypage"
+	"ayder/test/testkit"
 )
 
 // rowServer offers compressed rows. It notes each request's form, and the size of each before compression.
@@ -113,6 +114,7 @@ func TestWhenABatchHasCompressedRows(t *testing.T) {
 }
 
 func TestBatchesGrowForManyPartitions(t *testing.T) {
+	testkit.Slow(t)
 	const usual = batchBytesDefault * 4 / 5 // The limit is for lines, in base64.
 	for name, tt := range map[string]struct {
 		partitions, limit int

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"ayder/test/testkit"
 )
 
 // limited is a proxy in front of s. It answers a batch itself if that is too large, or if fault gives a status.
@@ -47,6 +49,7 @@ func TestABatchWhoseRowsAreTooLargeIsCompressedAsAWhole(t *testing.T) {
 
 // A batch that may be stored cannot be halved any more, so it must pass wherever one of the usual size does.
 func TestAGrownBatchSurvivesALostResponseBehindAProxy(t *testing.T) {
+	testkit.Slow(t)
 	noise := withKeys(zeros(5000, 0))
 	for i := range noise {
 		noise[i].Value = make([]byte, 1000)

@@ -36,6 +36,7 @@ func (f *pieces) Read(p []byte) (int, error) {
 }
 
 func TestCheckpointsAreWrittenAndReadInPieces(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	const pieceMax, least = checkpointPieceBytes * 9 / 8, checkpointPieceBytes * 5 / 4
 	long := strings.Repeat("x", 240)

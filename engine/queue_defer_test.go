@@ -153,6 +153,7 @@ func below[T any](end uint64, f func(uint64) T) func(uint64) T {
 }
 
 func TestFarDatesHoldUpNoJobAndAllComeOnTime(t *testing.T) {
+	testkit.Slow(t)
 	const jobBytes, firstMs = 128 << 10, 1_000_000
 	for name, c := range map[string]struct {
 		jobs, dates uint64
@@ -330,6 +331,7 @@ func (r *backlogRig) failAll() (jobs int) {
 }
 
 func TestDelayedJobsThatFailLeaveMemoryForSmallGroups(t *testing.T) {
+	testkit.Slow(t)
 	const jobBytes = 1 << 20
 	const jobs, few = 60_000, 100
 	big := newBacklogRig(t, jobBytes, false)

@@ -16,6 +16,7 @@ func inOrder(s *QueueSettings) { s.Ordered, s.MaxInFlight = true, queueInFlightM
 
 // Each key has a job for each day, at its own time of day.
 func TestJobsOfManyKeysThatComeDueInAnyOrderCostLinearReads(t *testing.T) {
+	testkit.Slow(t)
 	const days, dayMs = 8, 1000
 	const steps, bytesPerKey = 100, 600 // as 50,000 keys in 256 MiB
 	for _, keys := range []uint64{1000, 4000} {
@@ -38,6 +39,7 @@ func TestJobsOfManyKeysThatComeDueInAnyOrderCostLinearReads(t *testing.T) {
 
 // A new leader has no trails, so it must share its searches among the keys, in whatever order these ask for one.
 func TestSearchesOfManyKeysCostLinearReads(t *testing.T) {
+	testkit.Slow(t)
 	keys := testkit.BriefOrLong[uint64](120, 2000)
 	random := rand.New(rand.NewPCG(1, 2))
 	rounds := func(offset uint64) uint64 { return offset % keys }
@@ -100,6 +102,7 @@ func TestSearchesOfManyKeysCostLinearReads(t *testing.T) {
 
 // What a group keeps only to save reads must not bring the groups to their limit.
 func TestLongKeysInSeveralGroupsHoldUpNoOtherKey(t *testing.T) {
+	testkit.Slow(t)
 	const groups, jobBytes = 5, jobBytesOf256MiB / 50
 	const keys, each = 30, 1000
 	w := newWorld(t, Config{JobBytesMax: jobBytes})
@@ -126,6 +129,7 @@ func TestLongKeysInSeveralGroupsHoldUpNoOtherKey(t *testing.T) {
 }
 
 func TestKeysWithSeveralDelayedJobsHoldUpNoOtherKey(t *testing.T) {
+	testkit.Slow(t)
 	part := testkit.BriefOrLong[uint64](4, 1) // of 256 MiB
 	for name, c := range map[string]struct{ keys, each, together uint64 }{
 		"two jobs, which fit without deferring": {80_000 / part, 2, 1},

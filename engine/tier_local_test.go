@@ -193,6 +193,7 @@ func TestRepairOfEvictedMessages(t *testing.T) {
 
 // Whichever frames are lost, a message is given up only if it or its entry is among them.
 func TestEveryOffsetIsLocalFiledOrAGapAfterARepair(t *testing.T) {
+	testkit.Slow(t)
 	frames := []uint64{3, 4, 5, 6, 8, 10, 12, 14, 15}
 	for set := range 1 << len(frames) {
 		var without []uint64

@@ -362,6 +362,7 @@ func (w *world) salvaged(checkpoint []byte, h Hole, bare uint64) (lost string) {
 }
 
 func TestNoRepairReusesAFileNumberOrAnUploadedOffset(t *testing.T) {
+	testkit.Slow(t)
 	end := uint64(len(sampleTiers(t, 1).frames))
 	for first := uint64(1); first <= end; first++ {
 		for last := first; last <= end; last++ {

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"testing"
+
+	"ayder/test/testkit"
 )
 
 // randomWideText is a double as JSON has it, a number at or beside the middle between two doubles, or any digits.
@@ -34,6 +36,7 @@ func TestLongNumbersHaveTheNearestFloat(t *testing.T) {
 }
 
 func TestWideResultsAreExactOrTheNearestFloat(t *testing.T) {
+	testkit.Slow(t)
 	random := rand.New(rand.NewPCG(1, 2))
 	c := newCalculator(nil, nil, nil)
 	for range 10_000 {

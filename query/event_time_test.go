@@ -247,6 +247,7 @@ type timedRun struct {
 }
 
 func TestOperatorsKeepTheirPromisesAboutEventTime(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	for seed := range uint64(testkit.BriefOrLong(700, 10_000)) {
 		rng := rand.New(rand.NewPCG(seed, 145))

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ayder/test/testkit"
 )
 
 // fuzzLeaves are values at the edges of every type, and constants that functions need.
@@ -88,6 +90,7 @@ func FuzzExpr(f *testing.F) {
 }
 
 func TestExpressionsHaveLimitsForEachRow(t *testing.T) {
+	testkit.Slow(t)
 	long := StringValue([]byte(strings.Repeat("a", 1<<20)))
 	for _, text := range []string{
 		`(lpad "long" 9223372036854775807 "x")`,

@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"ayder/test/testkit"
 )
 
 var layoutPaths = []string{"a", "b.a", "b.b.a", "b.1", "c", "c.a", "c.0.b", "d", "d", "1.a"}
@@ -45,6 +47,7 @@ func randomJSON(r *rand.Rand, depth int) string {
 }
 
 func TestLayoutFindsWhatTheParserFinds(t *testing.T) {
+	testkit.Slow(t)
 	paths, r := parsePaths(t, layoutPaths...), rand.New(rand.NewPCG(1, 2))
 	matched := 0
 	d := JSONFormat().NewDecoder(paths).(*jsonDecoder)

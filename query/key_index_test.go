@@ -74,6 +74,7 @@ func TestAKeyIndexHasTheNewestRowsInAnyOrderOfPartitions(t *testing.T) {
 }
 
 func TestTheMemoryOfAKeyIndexFollowsItsRows(t *testing.T) {
+	testkit.Slow(t)
 	const rows = 50_000
 	index, random := query.NewKeyIndex(nil, query.JSONFormat()), testkit.Random(t)
 	m := query.Message{HasKey: true, Value: make([]byte, 100)}

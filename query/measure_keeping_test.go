@@ -146,6 +146,7 @@ func checkKeeping(t *testing.T, q *Query, table [][]Value, rows []callRow) {
 // An operator, one that is saved, shrunk and adopted, and a batch run that gets the messages in another order all give
 // the rows of the model, to the last digit.
 func TestKeepingMeasuresFollowTheirModel(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	seeds(t, 24, func(t *testing.T, rng *rand.Rand) {
 		var table [][]Value
@@ -236,6 +237,7 @@ func TestKeepingMeasuresAtTheEdges(t *testing.T) {
 
 // A large cell is saved in small pieces, MemoryBytes knows its size, and Shrink gives it back.
 func TestLargeKeepingMeasures(t *testing.T) {
+	testkit.Slow(t)
 	if !testkit.OwnProcess(t) {
 		return
 	}

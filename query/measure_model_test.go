@@ -300,6 +300,7 @@ func TestQuantilesAtTheEdges(t *testing.T) {
 
 // One cell's sets are saved in small pieces, MemoryBytes knows their size, and Shrink gives it back.
 func TestLargeCalls(t *testing.T) {
+	testkit.Slow(t)
 	if !testkit.OwnProcess(t) {
 		return
 	}

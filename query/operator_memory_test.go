@@ -37,6 +37,7 @@ func pushDevices(t testing.TB, op Operator, devices, textBytes int, ms uint64) {
 // Large state takes little memory, and MemoryBytes knows how much. Saving, loading and closing it make no second copy,
 // and Shrink gives it back.
 func TestLargeState(t *testing.T) {
+	testkit.Slow(t)
 	if !testkit.OwnProcess(t) {
 		return
 	}
@@ -112,6 +113,7 @@ func closeInPortions(t *testing.T, op Operator, paused func()) (rows int) {
 
 // A thousand pipelines with little state are small together, also after much has gone through them.
 func TestSmallStateStaysSmall(t *testing.T) {
+	testkit.Slow(t)
 	if !testkit.OwnProcess(t) {
 		return
 	}

@@ -59,6 +59,7 @@ func TestOverInAQuerySortsEachPartition(t *testing.T) {
 }
 
 func TestOverInAQueryCountsItsMemoryAndAllocatesLittle(t *testing.T) {
+	testkit.Slow(t)
 	if !testkit.OwnProcess(t) {
 		return
 	}

@@ -71,6 +71,7 @@ func TestOverInAPipeline(t *testing.T) {
 }
 
 func TestDeduplicationKeepsFewBytesForEachLiveKey(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	const live = 50_000
 	p, err := topics{}.pipe(t, "WITH (state_expiry = '50 seconds')",

@@ -11,6 +11,7 @@ import (
 )
 
 func TestAQueryMakesLongTextsWithLittleWaste(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	if !testkit.OwnProcess(t) {
 		return

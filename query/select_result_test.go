@@ -9,9 +9,11 @@ import (
 	"testing"
 
 	"ayder/query"
+	"ayder/test/testkit"
 )
 
 func TestAStreamedResultIsTheWholeResult(t *testing.T) {
+	testkit.Slow(t)
 	r := rand.New(rand.NewPCG(1, 2))
 	all := topics{"t": append(randomTopic(r, 2000), `{"i":2000,"k":1,"at":50,"last":true}`)} // a join must start over
 	const join = " JOIN t b ON a.k = b.k AND b.at BETWEEN a.at + INTERVAL '1 millisecond' " +

@@ -11,6 +11,7 @@ import (
 	"ayder/query"
 	"ayder/query/querytest"
 	"ayder/query/sql"
+	"ayder/test/testkit"
 )
 
 // topics are the messages of a test, by topic. A message is its JSON, after "key=" if it has a key. Its timestamp is
@@ -162,6 +163,7 @@ func randomTopic(r *rand.Rand, n int) (messages []string) {
 }
 
 func TestATruncatedSelectIsTheBeginningOfTheWholeResult(t *testing.T) {
+	testkit.Slow(t)
 	truncated := map[string]int{}
 	for seed := range uint64(400) {
 		r := rand.New(rand.NewPCG(seed, 0))

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"ayder/query"
+	"ayder/test/testkit"
 )
 
 const manyElements = 100_000
@@ -14,6 +15,7 @@ const manyElements = 100_000
 var longList = topics{"t": {`{"a":[` + strings.Join(numbered(manyElements, "%d"), ",") + `],"b":[1,2]}`}}
 
 func TestAQueryKeepsToItsLimitsWithinOneMessage(t *testing.T) {
+	testkit.Slow(t)
 	const twice = " FROM t, unnest(a) AS u(x), unnest(a) AS v(y)"
 	const self = " JOIN t s ON s.b[1] = t.b[1] AND s._time BETWEEN t._time AND t._time + INTERVAL 1 SECOND"
 	rows, _, err := longList.queried("SELECT sum(x * y) AS n FROM t, unnest(a) u(x), unnest(b) v(y)", query.Limits{})
@@ -66,6 +68,7 @@ func TestAPipelineSkipsAMessageWithTooManyElementsWhole(t *testing.T) {
 
 // Each row has the whole list, of 590 KB.
 func TestAPipelineGivesUpOnAMessageWhoseRowsAreTooLarge(t *testing.T) {
+	testkit.Slow(t)
 	const window = "TUMBLE(_time, INTERVAL 1 SECOND)"
 	const rows = "(SELECT a, u FROM t, unnest(a) w(u))"
 	const other = " JOIN t s ON s.b[1] = u AND s._time BETWEEN r._time AND r._time + INTERVAL 1 SECOND"

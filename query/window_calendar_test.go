@@ -106,6 +106,7 @@ func modelRows(starts []int64, steps []timedStep) (rows []string) {
 }
 
 func TestWindowsFollowTheClocksOfTheirZone(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	rng := testkit.Random(t)
 	for _, zone := range zonesOfYears {

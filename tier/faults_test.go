@@ -128,6 +128,7 @@ func TestTheScrubCanReadEachEvictedFileOnceAMonth(t *testing.T) {
 }
 
 func TestTheScrubMakesUpForTheTimeWithoutALeader(t *testing.T) {
+	testkit.Slow(t)
 	n := start(t, monthly).evicted(3)
 	scrubbedAfter := func(downtime time.Duration) uint64 {
 		testkit.Must(t, n.Stop())

@@ -98,6 +98,7 @@ func TestOnlyAMajoritysStoreBecomesTheOnlyCopy(t *testing.T) {
 
 // Only the founder has restored.to, and its disk has no room for the epoch of its first term.
 func TestAClusterThatIsFoundedOnABackupIsPausedWhoeverLeads(t *testing.T) {
+	testkit.Slow(t)
 	original := start(t, "--backup-to="+servertest.BackupDir).withFiles(2)
 	testkit.Must(t, original.Stop())
 	args := []string{"--tier-to=" + servertest.TierDir, cluster.IgnorePriorities}
@@ -179,6 +180,7 @@ func TestAMemberThatLeadsWithTheRightStoreEndsItsReport(t *testing.T) {
 }
 
 func TestAFailoverDoesNotWaitForTheStoreButACopyOfTheClusterDoes(t *testing.T) {
+	testkit.Slow(t)
 	c, n := startCluster(t)
 	s := c.Machine(c.Nodes[1])
 	testkit.Eventually(t, "both have seen who leads", func() bool {

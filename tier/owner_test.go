@@ -290,6 +290,7 @@ func TestTwoLogsShareAStore(t *testing.T) {
 }
 
 func TestAClaimWhoseAnswerIsLostPausesNothing(t *testing.T) {
+	testkit.Slow(t)
 	n := start(t).evicted(1)
 	n.bucket.interceptClaims(func(_ context.Context, verb, _ string, do func() error) error {
 		if verb != "put claim" {
@@ -411,6 +412,7 @@ func TestTheRequestOfACopyThatHasEndedHoldsNobodyUpForGood(t *testing.T) {
 
 // The original has not renewed its claim since, so only the files show it.
 func TestASnapshotThatLacksFilesIsPaused(t *testing.T) {
+	testkit.Slow(t)
 	for name, begin := range map[string]func(*testing.T) *node{
 		"of a plain log": func(t *testing.T) *node { return start(t).evicted(1) },
 		"of a restored one": func(t *testing.T) *node {

@@ -15,6 +15,7 @@ import (
 func TestMain(m *testing.M) { os.Exit(proc.Main(m)) }
 
 func TestPipelinesWriteTheRowsOfTheModels(t *testing.T) {
+	testkit.Slow(t)
 	s := &server{Server: proc.Run(t, proc.Options{}), events: generate(testkit.Random(t).Uint64(), 5000, 50)}
 	for b := range bids(s.events) {
 		b.Price = min(b.Price, 80_000_000) // for ties in q7

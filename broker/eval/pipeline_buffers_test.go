@@ -29,6 +29,7 @@ func (f *store) registerAvro(text string) {
 }
 
 func TestWhatPipelinesKeepBetweenTurnsIsWithinTheBudget(t *testing.T) {
+	testkit.Slow(t)
 	if !testkit.OwnProcess(t) {
 		return
 	}

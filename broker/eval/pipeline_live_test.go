@@ -126,6 +126,7 @@ func TestALargeTableIsTakenUpBetweenSteps(t *testing.T) {
 }
 
 func TestALiveTableReplaysToTheSameState(t *testing.T) {
+	testkit.Slow(t)
 	const list = "SELECT id, count(*) AS n FROM "
 	const having = " HAVING count(*) % 3 > 0"
 	for statement, options := range map[string]string{

@@ -9,6 +9,7 @@ import (
 	"ayder/broker/problem"
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/test/testkit"
 )
 
 func (s *stepper) replaceBy(sql string) {
@@ -28,6 +29,7 @@ func (s *stepper) runWithRestarts() {
 
 // The rows after a replacement are those of a pipeline that has always had the new definition.
 func TestAReplacementRebuildsItsOpenWindows(t *testing.T) {
+	testkit.Slow(t)
 	const join = " FROM l LEFT JOIN r ON r.id = l.id + 1 AND r.ts BETWEEN l.ts AND l.ts + INTERVAL '1 second'"
 	for _, from := range []string{
 		"sum(id) AS a FROM l GROUP BY TUMBLE(ts, INTERVAL '5 seconds')",
@@ -249,6 +251,7 @@ func TestAReplacementRebuildsWindowsThatHaveNoWatermark(t *testing.T) {
 
 // The rows of one watermark take several steps.
 func TestAJoinWritesItsDueRowsBeforeItIsReplaced(t *testing.T) {
+	testkit.Slow(t)
 	const (
 		messages = 500
 		from     = " FROM l LEFT JOIN r ON r.id = l.id AND r.ts BETWEEN l.ts AND l.ts + INTERVAL '10 seconds'"

@@ -247,6 +247,7 @@ func TestLoadingATableMakesNoMessageLate(t *testing.T) {
 
 // The table changes and is compacted between a step and its replay. Some rows are larger than a step.
 func TestLookupsReplayAsTheyWere(t *testing.T) {
+	testkit.Slow(t)
 	const joining = `SELECT a.id, window_end, sum(t.v) AS v, max(length(t.pad)) AS pad FROM l a
 		LEFT JOIN l b ON a.id = b.id AND b.ts BETWEEN a.ts + INTERVAL '1 millisecond' AND a.ts + INTERVAL '1 second'
 		JOIN TABLE t ON t._key = a.id GROUP BY a.id, TUMBLE(a.ts, INTERVAL '1 second')`

@@ -351,6 +351,7 @@ func TestAPipelineAllocatesNothingForAMessage(t *testing.T) {
 }
 
 func TestAStepOfAStatementEndsByItsWorkEvenWithoutRows(t *testing.T) {
+	testkit.Slow(t)
 	const join = " FROM l a JOIN r b ON a.k = b.k AND b._time BETWEEN a._time - INTERVAL '1 day' AND a._time + " +
 		"INTERVAL '1 day'"
 	for _, statement := range []string{

@@ -9,6 +9,7 @@ import (
 
 	"ayder/engine"
 	"ayder/internal/record"
+	"ayder/test/testkit"
 )
 
 const startMs = 1_800_000_000_000
@@ -203,6 +204,7 @@ func TestAnEarlyMessageFromTheFutureMakesNobodyLate(t *testing.T) {
 
 // All clocks are a little fast. That must not keep the whole backlog in open windows.
 func TestABacklogThatWasAheadClosesItsWindows(t *testing.T) {
+	testkit.Slow(t)
 	f := newStore(t, 2, "l")
 	now := f.stopClock()
 	for i := range 4 * pipeStepMessages {

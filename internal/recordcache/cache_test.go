@@ -100,6 +100,7 @@ func TestAFullCacheTakesLittleOfALargeSection(t *testing.T) {
 }
 
 func TestAScanPushesOutNoPopularValue(t *testing.T) {
+	testkit.Slow(t)
 	const limit, popular = 1 << 20, 500
 	c, l := newCache(t, limit), logOf(25, 100)
 	misses := 0
@@ -158,6 +159,7 @@ func TestTheCacheGivesMemoryBack(t *testing.T) {
 }
 
 func TestTheCountCoversTheHeap(t *testing.T) {
+	testkit.Slow(t)
 	if !testkit.OwnProcess(t) {
 		return
 	}

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"ayder/query"
+	"ayder/test/testkit"
 )
 
 const listsText = `syntax = "proto3"; import "google/protobuf/timestamp.proto";
@@ -65,6 +66,7 @@ func appendRandomValue(b []byte, r *rand.Rand, f *protoField, depth int) []byte 
 }
 
 func TestProtoListsAndMessagesAreAsInTheLibrarysTree(t *testing.T) {
+	testkit.Slow(t)
 	r := rand.New(rand.NewPCG(1, 2))
 	for _, defaults := range []*bool{nil, new(true), new(false)} {
 		format := compile(t, &query.Decode{Type: "proto", SchemaText: listsText, ApplyDefaults: defaults}, none)

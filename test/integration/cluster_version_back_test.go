@@ -22,6 +22,7 @@ func (c testCluster) goBackAtOnce(stop func(...*cluster.Node), nodes ...*cluster
 
 // The log has the higher version in its past. A node that catches up must not stop there.
 func TestANewMemberCatchesUpThroughAVersionThatHasFallen(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c, fourth := startThreeOfFour(t, servertest.Options{})
 	c.restartAs(nextVersion, c.Nodes...)
@@ -39,6 +40,7 @@ func TestANewMemberCatchesUpThroughAVersionThatHasFallen(t *testing.T) {
 
 // It was down while the others went back, so its own log ends with the higher version.
 func TestANodeThatHasMissedTheWayBackRejoins(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := startThree(t, servertest.Options{})
 	c.restartAs(nextVersion, c.Nodes...)
@@ -52,6 +54,7 @@ func TestANodeThatHasMissedTheWayBackRejoins(t *testing.T) {
 
 // A full disk puts the entry off. Meanwhile the manual allows a node to go back.
 func TestTheClusterVersionDoesNotRiseOverANodeThatHasGoneBack(t *testing.T) {
+	testkit.Slow(t)
 	c, u := startOnDisks(t, nodeDisk, nodeDisk, nodeDisk)
 	first, last := c.Nodes[0], c.Nodes[2]
 	c.restartAs(nextVersion, c.Nodes[:2]...)
@@ -84,6 +87,7 @@ func (c testCluster) beginAs(v raftlog.Version, n *cluster.Node) {
 
 // A follower has dialed the other while it led, and has no reason to do that again.
 func TestAFollowerForgetsThatANodeWasTooOld(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := startThree(t, servertest.Options{})
 	all := c.Nodes

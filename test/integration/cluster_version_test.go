@@ -100,6 +100,7 @@ func TestASilentMemberHoldsUpTheClusterVersion(t *testing.T) {
 }
 
 func TestAnOlderNodeIsNotAdded(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c, fourth := startThreeOfFour(t, servertest.Options{})
 	c.restartAs(nextVersion, c.Nodes...)
@@ -127,6 +128,7 @@ func TestAnOlderNodeIsNotAdded(t *testing.T) {
 
 // If all nodes go back at once, they are no strangers to each other, and can be upgraded one by one again.
 func TestTheClusterVersionFallsIfAllNodesGoBack(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := startThree(t, servertest.Options{})
 	c.restartAs(nextVersion, c.Nodes...)

@@ -101,6 +101,7 @@ func keptRows(t *testing.T, s *single, topic, batch string) (kept int) {
 
 // The same batch with a row for each message says what must be stored and answered.
 func TestCompressedRowsStoreWhatTheirMessagesWould(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	s := startSingle(t, servertest.Options{Args: []string{"--loops=2", "--shards=2"}})
 	some, timed := shopRecords(9, false), shopRecords(9, true)

@@ -15,6 +15,7 @@ import (
 // Each statement gives the same answer for a topic on disk and for its evicted twin, and downloads at most some share
 // of the files. The requests for footers take 0.15.
 func TestAQueryFetchesOnlyWhatItNeeds(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	const files, each = 5, 1000
 	const startMs = 1_767_225_600_000 // 2026

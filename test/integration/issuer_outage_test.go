@@ -30,6 +30,7 @@ func TestKeysOutlastARestartWhileTheirIssuerIsDown(t *testing.T) {
 }
 
 func TestAKeyThatOneNodeHasFetchedWorksOnAll(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	issuer := jwttest.Start(t)
 	c := servertest.StartCluster(t, 3, servertest.Options{Env: usersOf(t, issuer).env()})

@@ -134,6 +134,7 @@ func TestAMessageWhoseRowsAreTooLargeStopsNothing(t *testing.T) {
 
 // The message that closes a window fails the pipeline, if the window's rows are too large to be sorted.
 func TestTheAdviceForAFailedPipelineWorks(t *testing.T) {
+	testkit.Slow(t)
 	s, c := startForPipelines(t, "left")
 	const p = " /broker/pipelines/p"
 	for i := range 20 {
@@ -150,6 +151,7 @@ func TestTheAdviceForAFailedPipelineWorks(t *testing.T) {
 }
 
 func TestAPipelineIsAProblemBeforeAndWhileItLacksMemory(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	s := servertest.Start(t, servertest.Options{Env: []string{
 		"AYDER_BEARER_TOKENS=dev:tenant@read+write+admin/t.", "AYDER_MEMORY_LIMIT=128MiB",

@@ -81,6 +81,7 @@ func TestAnOldValueIsReadAloneAndOnce(t *testing.T) {
 }
 
 func TestAnOldDurableStreamIsReadWithoutItsNeighbours(t *testing.T) {
+	testkit.Slow(t)
 	const streams, appends = 200, 5
 	eachOldForm(t, func(t *testing.T, s *single, age func()) {
 		s.c.Header += "Content-Type: text/plain\r\n"
@@ -108,6 +109,7 @@ func TestAnOldDurableStreamIsReadWithoutItsNeighbours(t *testing.T) {
 }
 
 func TestADelayedJobIsReadWithoutItsBatch(t *testing.T) {
+	testkit.Slow(t)
 	const jobs, first = 3000, 1777
 	eachOldForm(t, func(t *testing.T, s *single, age func()) {
 		var batch strings.Builder

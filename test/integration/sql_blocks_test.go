@@ -47,6 +47,7 @@ func (r dailyRevenue) rows() string {
 
 // The year has days of 23 and of 25 hours. Some orders come again up to two days later, and after a crash.
 func TestTheGuidesDailyRevenueEqualsAModel(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	t.Parallel()
 	guide, err := os.ReadFile("../../docs/guide/pipelines.md")

@@ -78,6 +78,7 @@ func checkStreams(t *testing.T, addr, query string) error {
 }
 
 func TestALargeResultIsStreamed(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	s := servertest.Start(t, smallServer)
 	s.Connect(t).MustDo(t, "POST", "/broker/topics/t/produce-ndjson?partition=0", manyMessages())
@@ -100,6 +101,7 @@ func TestALargeResultIsStreamed(t *testing.T) {
 }
 
 func TestAFollowerForwardsALargeResult(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	g := servertest.StartCluster(t, 3, smallServer)
 	g.MustDo("POST", "/broker/topics/t/produce-ndjson?partition=0", manyMessages())
@@ -109,6 +111,7 @@ func TestAFollowerForwardsALargeResult(t *testing.T) {
 }
 
 func TestAForwardedResultBreaksOffWhenANodeStops(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	g := servertest.StartCluster(t, 3, smallServer)
 	g.MustDo("POST", "/broker/topics/t/produce-ndjson?partition=0", manyMessages())
@@ -128,6 +131,7 @@ func TestAForwardedResultBreaksOffWhenANodeStops(t *testing.T) {
 }
 
 func TestStalledReadersOfResultsLeaveWorkersAndMemoryToOthers(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	s := servertest.Start(t, smallServer)
 	c := s.Connect(t)
@@ -147,6 +151,7 @@ func TestStalledReadersOfResultsLeaveWorkersAndMemoryToOthers(t *testing.T) {
 }
 
 func TestPartialTotalsAreAnError(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Bulky(t)
 	t.Parallel()
 	s := servertest.Start(t, smallServer)
