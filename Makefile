@@ -7,6 +7,7 @@ FUZZTIME  ?= 10s
 TEST_MAX  ?= 30m # for one package, in its long form or under the race detector
 TESTFLAGS ?= # of go test: make test TESTFLAGS='-short -v'
 PACKAGES  ?= ./...
+EXCEPT    ?= # import paths that make race leaves out
 CLUSTER   ?= # flags of tools/cluster: make cluster CLUSTER='-ports 7000,8000,9000,10000,11000'
 SOAK      ?= -duration 1h # and other flags of tools/soak: make soak SOAK='-duration 5m -backend evio'
 SIM       ?= # flags of tools/simulate: make simulate SIM='-run Random -seeds 17'
@@ -52,7 +53,7 @@ race: export AYDER_TEST_LOOPS = 4
 # Without this every program that a test starts sleeps for a second when it ends.
 race: export GORACE = atexit_sleep_ms=0
 race:
-	$(GO) test -timeout $(TEST_MAX) -short $(AYDER_BUILD_FLAGS) $(TESTFLAGS) $(RACED)
+	$(GO) test -timeout $(TEST_MAX) -short $(AYDER_BUILD_FLAGS) $(TESTFLAGS) $(filter-out $(EXCEPT),$(RACED))
 
 lint: ## vet, format, staticcheck, and that go.mod is tidy
 	$(GO) vet ./...

@@ -4,17 +4,18 @@
 
 regular test 200
 regular slow 280
-regular race 280
-regular simulation 170
+regular race 250
+regular simulation 130
 regular compat 40
-regular sqlite 30
 regular build 40
 regular lint 50
 
 extra modules 60
+extra sqlite 30
 extra duckdb 130
 extra manual 100
 extra damage 60
+extra more-seeds 50
 extra new-seeds 170
 extra releases 100
 extra old-tests 300
@@ -35,7 +36,7 @@ extra slow-rest 1000
 extra slow-plain 500
 extra invariants 90
 extra giouring 60
-extra race-rest 2400
+extra race-rest 2700
 
 release long 3600
 release long-race 2400
@@ -60,7 +61,10 @@ readonly slow_files=(
 )
 
 # Nor can the step race have all tests of these packages. It has those whose subject is what goroutines and loops share.
-readonly costly_to_race=(aof api backup/archive broker/eval query engine kafka test/integration)
+readonly costly_to_race=(
+	ayder/test/integration # the longest starts first
+	ayder/{aof,api,backup/archive,broker/eval,client,engine,engine/internal/dedupe,kafka,query,tier,tier/remote}
+)
 readonly raced_files=(
 	aof/{background,group_write,loops_linux,lowmemory,prefault,prepared_append,reader,thread}_test.go
 	aof/{thread_ring_linux,throttled,truncate,zeros}_test.go
@@ -68,9 +72,12 @@ readonly raced_files=(
 	api/{order,ownwrites,produce,queues_waits,relay,term,uploads}_test.go
 	backup/archive/{archive,upload}_test.go
 	broker/eval/{pipeline,pool,pool_aside,query_memory,scan_ahead,sql_stream,table_rows}_test.go
+	client/{committer,feed,giveup,member,producer,queue,retry,session,window}_test.go
 	engine/{checkpoint,kv,retention,rocket,topic_change}_test.go
 	kafka/{consumers,deposed,failover,fetch_{prefetch,session},groups,produce,stop}_test.go
 	test/integration/{atomic,cluster_failover,compress,connections,erase,feed,group_members,push,shards,stop}_test.go
+	tier/{evict,evicted_read,queue,repair_workers,upload,watch}_test.go
+	tier/remote/{cost,line,read}_test.go
 )
 
 # Releases use giouring. The tag invariants recompiles most of the tree anyway, so the two share one build.
@@ -116,13 +123,15 @@ step_slow() {
 
 step_race() {
 	echo "the step race-rest has the slow tests, and the rest of the costliest packages"
-	local resting
-	resting=$(resting_tests) || return
-	raced -skip "$(exactly "$resting")"
+	local tests status=0
+	tests=$(tests_in "${raced_files[@]}") || return
+	RACED="${costly_to_race[*]}" raced -run "$(exactly "$tests")" || status=1
+	EXCEPT="${costly_to_race[*]}" raced || status=1
+	return $status
 }
 
-# Its seeds are fixed, so a commit passes or fails on every machine.
-step_simulation() { make simulate; }
+# Its seeds are fixed, so a commit passes or fails on every machine. They give each theme one run.
+step_simulation() { make simulate SIM='-seeds 1-24'; }
 
 step_modules() { make lint-rest; }
 
@@ -143,6 +152,8 @@ step_manual() {
 }
 
 step_damage() { all_tests ./tools/damagetest; }
+
+step_more-seeds() { make simulate SIM='-run "Random|Property" -seeds 25-48'; }
 
 step_new-seeds() { make simulate SIM='-run "Random|Property" -seeds new -twice'; }
 
@@ -252,11 +263,8 @@ step_giouring() {
 	AYDER_TEST_ALL=1 CGO_ENABLED=0 make giouring TESTFLAGS="-run '$(exactly "$slow")'"
 }
 
-step_race-rest() {
-	local slow
-	slow=$(slow_names) || return
-	AYDER_TEST_ALL=1 TEST_MAX=60m raced -run "$(exactly "$slow $(resting_tests)")" -skip "$own_step_tests"
-}
+# It repeats the few minutes of the step race, because a list of all other tests would be too long for one argument.
+step_race-rest() { AYDER_TEST_ALL=1 TEST_MAX=60m raced -skip "$own_step_tests"; }
 
 step_long() {
 	need debian pg_ctlcluster:postgresql # for Debezium
@@ -327,15 +335,6 @@ names_in() {
 		echo "a plain go test has failed, or has skipped no test with the message of testkit.Slow" >&2
 		return 1
 	}
-}
-
-# resting_tests lists the tests that the step race leaves out.
-resting_tests() {
-	local raced package
-	raced=$(tests_in "${raced_files[@]}") || return
-	for package in "${costly_to_race[@]}"; do
-		tests_in "$package"/*_test.go
-	done | grep -vxF "$raced"
 }
 
 # tests_in FILE... lists their tests, and fails if a file is gone.
