@@ -355,7 +355,6 @@ func randomWindow(rng *rand.Rand) string {
 }
 
 func TestWindowsFollowTheirModel(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	seeds(t, 400, func(t *testing.T, rng *rand.Rand) {
 		var table [][]Value

@@ -305,6 +305,7 @@ func TestPagesAheadTakeOnlySpareMemory(t *testing.T) {
 
 // The budget leaves space for pages at first. Then one row takes nearly all of it.
 func TestPagesAheadAreGivenBackBeforeAQueryIsRefused(t *testing.T) {
+	testkit.Slow(t)
 	f := newAheadRun(t)
 	const growing = "SELECT length(lpad('x', CASE WHEN _partition = 1 AND _offset = 300 THEN 12000000 END, 'y')) FROM t"
 	f.run(t.Context(), 1, growing)

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"ayder/internal/textfile"
+	"ayder/test/testkit"
 )
 
 // mustParse parses a text that has to be right.
@@ -262,6 +263,7 @@ func TestDigestsAreSalted(t *testing.T) {
 }
 
 func TestTooManyTokens(t *testing.T) {
+	testkit.Slow(t)
 	var text strings.Builder
 	for i := range tokensMax + 1 {
 		fmt.Fprintf(&text, "%d:", i)
