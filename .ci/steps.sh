@@ -3,11 +3,11 @@
 # wait, so the regular steps' budgets must add up to no more than 1,300.
 
 regular test 200
-regular slow 280
-regular race 250
+regular slow 250
+regular race 220
 regular simulation 130
 regular compat 40
-regular build 40
+regular build 20
 regular lint 50
 
 extra modules 60
@@ -32,10 +32,10 @@ extra arm64 200
 extra packages 160
 extra bench 250
 extra planted-faults 120
-extra slow-rest 1000
+extra slow-rest 1100
 extra slow-plain 500
 extra invariants 90
-extra giouring 60
+extra giouring 80
 extra race-rest 2700
 
 release long 3600
@@ -48,10 +48,10 @@ release planted-seeds 2400
 readonly own_step_packages='^ayder/(api/internal/console|test/(clients|compat|manual)|tools/(damagetest|senders|streams))$'
 readonly own_step_tests='RealS3|RealPostgreSQL|SQLEngines|OldRelease|LibrariesRunPrograms'
 
-# The slow tests of whole servers are too many for the step slow. It has those that protect acknowledged writes where
+# The slow tests of these packages are too many for the step slow. It has those that protect acknowledged writes where
 # the simulation cannot, in real processes and on real disks, those that protect the only copy of evicted messages,
 # and the main ones of access control and backups.
-readonly whole_servers='^ayder/((api|backup/archive|kafka|test/(integration|e2e))$|tools/)'
+readonly costly_when_slow='^ayder/((api|backup/archive|kafka|test/(integration|e2e)|tier/remote)$|bench|cmd|query|tools)'
 readonly slow_files=(
 	api/{atomic_round,auth,leader_changes}_test.go
 	backup/archive/{archive,faults}_test.go
@@ -62,8 +62,9 @@ readonly slow_files=(
 
 # Nor can the step race have all tests of these packages. It has those whose subject is what goroutines and loops share.
 readonly costly_to_race=(
-	ayder/test/integration # the longest starts first
-	ayder/{aof,api,backup/archive,broker/eval,client,engine,engine/internal/dedupe,kafka,query,tier,tier/remote}
+	ayder/{aof,api,backup/archive,broker/eval,client,engine,kafka,test/integration,tier,tier/remote}
+	ayder/{api/{coding,durable,ops},internal/congestion,query,query/sql,tier/parquetfile}
+	ayder/server/{config,internal/compact}
 )
 readonly raced_files=(
 	aof/{background,group_write,loops_linux,lowmemory,prefault,prepared_append,reader,thread}_test.go
@@ -72,7 +73,7 @@ readonly raced_files=(
 	api/{order,ownwrites,produce,queues_waits,relay,term,uploads}_test.go
 	backup/archive/{archive,upload}_test.go
 	broker/eval/{pipeline,pool,pool_aside,query_memory,scan_ahead,sql_stream,table_rows}_test.go
-	client/{committer,feed,giveup,member,producer,queue,retry,session,window}_test.go
+	client/{committer,feed,giveup,member,producer,progress,queue,retry,routes,session,token,window}_test.go
 	engine/{checkpoint,kv,retention,rocket,topic_change}_test.go
 	kafka/{consumers,deposed,failover,fetch_{prefetch,session},groups,produce,stop}_test.go
 	test/integration/{atomic,cluster_failover,compress,connections,erase,feed,group_members,push,shards,stop}_test.go
@@ -106,7 +107,7 @@ step_lint() {
 	return $status
 }
 
-step_build() { make build && bin/ayder version && CGO_ENABLED=0 make giouring && make cross; }
+step_build() { make build && bin/ayder version && make cross; }
 
 # This is README's command, without the checks of vet, which the step lint has. Results come from go's cache where
 # nothing that a test has read has changed.
@@ -123,14 +124,15 @@ step_slow() {
 
 step_race() {
 	echo "the step race-rest has the slow tests, and the rest of the costliest packages"
-	local tests status=0
+	local tests packages status=0
 	tests=$(tests_in "${raced_files[@]}") || return
-	RACED="${costly_to_race[*]}" raced -run "$(exactly "$tests")" || status=1
+	packages=$(dirname "${raced_files[@]/#/ayder/}" | uniq | xargs)
+	RACED=$packages raced -run "$(exactly "$tests")" || status=1
 	EXCEPT="${costly_to_race[*]}" raced || status=1
 	return $status
 }
 
-# Its seeds are fixed, so a commit passes or fails on every machine. They give each theme one run.
+# Its seeds are fixed, so a commit passes or fails on every machine. They are one turn of the themes.
 step_simulation() { make simulate SIM='-seeds 1-24'; }
 
 step_modules() { make lint-rest; }
@@ -153,6 +155,7 @@ step_manual() {
 
 step_damage() { all_tests ./tools/damagetest; }
 
+# The second turn of the themes, which has the one large run.
 step_more-seeds() { make simulate SIM='-run "Random|Property" -seeds 25-48'; }
 
 step_new-seeds() { make simulate SIM='-run "Random|Property" -seeds new -twice'; }
@@ -256,12 +259,7 @@ step_invariants() {
 		./api ./query/schema ./internal/fileformat ./test/integration
 }
 
-# The step build has run the quick tests.
-step_giouring() {
-	local slow
-	slow=$(slow_names) || return
-	AYDER_TEST_ALL=1 CGO_ENABLED=0 make giouring TESTFLAGS="-run '$(exactly "$slow")'"
-}
+step_giouring() { AYDER_TEST_ALL=1 CGO_ENABLED=0 make giouring; }
 
 # It repeats the few minutes of the step race, because a list of all other tests would be too long for one argument.
 step_race-rest() { AYDER_TEST_ALL=1 TEST_MAX=60m raced -skip "$own_step_tests"; }
@@ -323,11 +321,9 @@ slow_skips() {
 slow_share() {
 	local always
 	always=$(tests_in "${slow_files[@]}") || return
-	slow_skips | awk -v whole="$whole_servers" -v always=" $(xargs <<<"$always") " -v share="$1" \
-		'($1 !~ whole || index(always, " " $2 " ") > 0) == (share == "chosen")'
+	slow_skips | awk -v costly="$costly_when_slow" -v always=" $(xargs <<<"$always") " -v share="$1" \
+		'($1 !~ costly || index(always, " " $2 " ") > 0) == (share == "chosen")'
 }
-
-slow_names() { slow_skips | names_in; }
 
 # names_in reads a list in the form of slow_skips, and fails if that is empty.
 names_in() {
