@@ -61,6 +61,7 @@ readonly slow_files=(
 )
 
 # Nor can the step race have all tests of these packages. It has those whose subject is what goroutines and loops share.
+# A package with no file in raced_files mostly computes, and only the step race-rest builds it.
 readonly costly_to_race=(
 	ayder/{aof,api,backup/archive,broker/eval,client,engine,kafka,test/integration,tier,tier/remote}
 	ayder/{api/{coding,durable,ops},internal/congestion,query,query/sql,tier/parquetfile}
