@@ -55,6 +55,7 @@ readonly costly_when_slow='^ayder/((api|backup/archive|kafka|test/(integration|e
 readonly slow_files=(
 	api/{atomic_round,auth,leader_changes}_test.go
 	backup/archive/{archive,faults}_test.go
+	tier/remote/read_test.go
 	tools/{crashtest,histcheck}/*_test.go
 	test/e2e/{check,cluster,failing_disk_linux,kill,tier,tier_check}_test.go
 	test/integration/{cluster_{failover,membership},evicted_readers,holes_install}_test.go
